@@ -163,22 +163,22 @@ func (p *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 		return anyNode
 	}
 	var own, others []netip.Addr
-	for _, at := range all {
-		isOwn := at.IsLoopback() && homedir.LocalNodeName(p.operator) == node ||
+	for _, addr := range all {
+		isOwn := addr.IsLoopback() && homedir.LocalNodeName(p.operator) == node ||
 			slices.ContainsFunc(addresses, func(text string) bool {
 				address, err := netip.ParseAddrPort(text)
-				return err == nil && address.Addr().Unmap() == at.Unmap()
+				return err == nil && address.Addr().Unmap() == addr.Unmap()
 			})
 		if isOwn {
-			own = append(own, at.Unmap())
+			own = append(own, addr.Unmap())
 		} else {
-			others = append(others, at.Unmap())
+			others = append(others, addr.Unmap())
 		}
 	}
 	// A host name may have one address per family. Further addresses in the same family may belong to other
 	// hosts.
 	isShared := slices.ContainsFunc(others, func(other netip.Addr) bool {
-		return slices.ContainsFunc(own, func(at netip.Addr) bool { return at.Is4() == other.Is4() })
+		return slices.ContainsFunc(own, func(addr netip.Addr) bool { return addr.Is4() == other.Is4() })
 	})
 	if len(own) == 0 || isShared {
 		return anyNode

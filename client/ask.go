@@ -89,7 +89,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 		return nil, err
 	}
 	ctx = rpc.WithOneAgent(ctx)
-	about, err := rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
+	prepared, err := rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -97,10 +97,10 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if err != nil {
 		return nil, err
 	}
-	req.Cluster, req.Origin = c.operator.Trust.Cluster(), pki.Name(about.GetNode())
-	req.LTime = cmp.Or(req.LTime, rpcauth.LamportTime(now, about.GetLtime()))
+	req.Cluster, req.Origin = c.operator.Trust.Cluster(), pki.Name(prepared.GetNode())
+	req.LTime = cmp.Or(req.LTime, rpcauth.LamportTime(now, prepared.GetLtime()))
 	if req.Timeout == 0 {
-		req.Timeout = min(max(time.Duration(about.GetTimeoutMs())*time.Millisecond, rpcauth.MinQueryTimeout),
+		req.Timeout = min(max(time.Duration(prepared.GetTimeoutMs())*time.Millisecond, rpcauth.MinQueryTimeout),
 			rpcauth.MaxQueryTimeout)
 	}
 	raw, id, err := rpcauth.SignQuery(c.operator.Key, token, req, time.Now())
@@ -123,7 +123,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 			return nil, err
 		}
 		if batch.GetStart() != nil && to.Began != nil {
-			to.Began(id.String(), about)
+			to.Began(id.String(), prepared)
 		}
 		if start := batch.GetStart(); start != nil {
 			onStart(start.GetTargets(), start.GetCanHold())
@@ -132,22 +132,22 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 			// If an issuer is invalid, the replies that depend on it fail verification.
 			_, _ = c.operator.Trust.AddIssuer(issuer, time.Now())
 		}
-		for _, said := range batch.GetReplies() {
-			r, err := c.checkReply(said, id)
+		for _, reply := range batch.GetReplies() {
+			r, err := c.checkReply(reply, id)
 			switch {
 			case err == nil && to.Replied != nil:
 				to.Replied(r)
 			case err != nil:
-				missing = append(missing, said.GetNode())
+				missing = append(missing, reply.GetNode())
 				if to.Doubted != nil {
-					to.Doubted(said.GetNode(), err)
+					to.Doubted(reply.GetNode(), err)
 				}
 			}
 		}
 		if summary := batch.GetSummary(); summary != nil {
-			for _, said := range summary.GetUnanswered() {
+			for _, reply := range summary.GetUnanswered() {
 				if to.Unanswered != nil {
-					to.Unanswered(c.verifyUnansweredReason(said, id, to))
+					to.Unanswered(c.verifyUnansweredReason(reply, id, to))
 				}
 			}
 			missing = append(missing, summary.GetMissing()...)
@@ -166,29 +166,29 @@ func isAgentStopError(err error) bool {
 
 // verifyUnansweredReason returns the reason why a node did not answer. It ignores a reason without a valid signature of
 // that node.
-func (c *Client) verifyUnansweredReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to QueryCallbacks) Reply {
-	none := Reply{Query: id, Node: said.GetNode(), Kind: Ack}
-	if len(said.GetSigned()) == 0 {
+func (c *Client) verifyUnansweredReason(reply *secgossipv1.QueryReply, id rpcauth.QueryID, to QueryCallbacks) Reply {
+	none := Reply{Query: id, Node: reply.GetNode(), Kind: Ack}
+	if len(reply.GetSigned()) == 0 {
 		return none
 	}
-	r, err := c.checkReply(said, id)
+	r, err := c.checkReply(reply, id)
 	if err == nil && r.Kind.IsExplanation() {
 		return r
 	}
 	if err != nil && to.Doubted != nil {
-		to.Doubted(said.GetNode(), err)
+		to.Doubted(reply.GetNode(), err)
 	}
 	return none
 }
 
 // checkReply parses a reply and verifies that its node signed it for this query, so that the agent cannot
 // forge replies.
-func (c *Client) checkReply(said *secgossipv1.QueryReply, id rpcauth.QueryID) (Reply, error) {
-	credential, err := c.operator.Trust.VerifyCredential(said.GetCredential(), time.Now())
+func (c *Client) checkReply(rawReply *secgossipv1.QueryReply, id rpcauth.QueryID) (Reply, error) {
+	credential, err := c.operator.Trust.VerifyCredential(rawReply.GetCredential(), time.Now())
 	if err != nil {
 		return Reply{}, err
 	}
-	signed, err := reply.Parse(said.GetSigned())
+	signed, err := reply.Parse(rawReply.GetSigned())
 	if err != nil {
 		return Reply{}, err
 	}

@@ -65,8 +65,8 @@ func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 	}
 	if together && !req.Coalesce && len(req.Payload) <= rpcauth.MaxEventPayload {
 		if !c.queue.tryBecomeSender() {
-			fired := c.fireQueued(ctx, []rpcauth.EventRequest{req})[0]
-			return fired.Event, fired.Err
+			result := c.fireQueued(ctx, []rpcauth.EventRequest{req})[0]
+			return result.Event, result.Err
 		}
 		defer c.sendPending()
 	}

@@ -52,7 +52,7 @@ func (c *Client) token() string {
 }
 
 func (c *Client) renewIfDueLocked() {
-	if at := c.renewals.nextAttempt; !at.IsZero() && time.Now().After(at) {
+	if nextAttempt := c.renewals.nextAttempt; !nextAttempt.IsZero() && time.Now().After(nextAttempt) {
 		c.renewLocked()
 	}
 }
@@ -175,8 +175,8 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if notKept == nil {
 		defer kept.Close()
 	}
-	if again := homedir.RereadClient(own, now); again != own {
-		return again, nil // another process has already renewed the client
+	if reloaded := homedir.RereadClient(own, now); reloaded != own {
+		return reloaded, nil // another process has already renewed the client
 	}
 	c.renewals.mu.Lock()
 	asked, unsaved := c.renewals.isRequested, c.renewals.isUnsaved

@@ -55,8 +55,8 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		err = w.atAnyAgent(ctx, func(isResumed bool) error {
 			if isResumed {
 				// The lost agent may not have forwarded the event. If it has, the next agent refuses the copy.
-				again := &secgossipv1.FireEventRequest{Event: event.Signed}
-				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, again)
+				request := &secgossipv1.FireEventRequest{Event: event.Signed}
+				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, request)
 				limit = max(time.Until(w.deadline), minResumedWait)
 			}
 			return w.awaitReceipts(ctx, event.Signed, limit)
@@ -95,11 +95,11 @@ func (w *eventWait) atAnyAgent(ctx context.Context, wait func(isResumed bool) er
 }
 
 // setResult stores the result of a host, and reports a new state.
-func (w *eventWait) setResult(now HostResult) {
-	before := w.hosts[now.Node]
-	w.hosts[now.Node] = now
-	if now.State != before.State && w.onChange != nil {
-		w.onChange(now)
+func (w *eventWait) setResult(result HostResult) {
+	before := w.hosts[result.Node]
+	w.hosts[result.Node] = result
+	if result.State != before.State && w.onChange != nil {
+		w.onChange(result)
 	}
 }
 

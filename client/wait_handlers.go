@@ -69,10 +69,11 @@ func (w *handlerWait) NoteReply(r Reply) bool {
 	case resultOf(r.Node, counts[0]).hasVanished(before):
 		w.vanished[r.Node] = true
 	default:
-		now := resultOf(r.Node, counts[0]).mergeEarlier(before)
-		w.doubtful[r.Node] = now.State != before.State && (now.State == StateNoHandler || now.State == StateRestarted)
+		result := resultOf(r.Node, counts[0]).mergeEarlier(before)
+		w.doubtful[r.Node] = result.State != before.State &&
+			(result.State == StateNoHandler || result.State == StateRestarted)
 		delete(w.vanished, r.Node)
-		w.setResult(now)
+		w.setResult(result)
 	}
 	return true
 }

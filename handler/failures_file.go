@@ -71,9 +71,9 @@ func (r *Runner) saveFailures() {
 		for _, failure := range w.recentFailures.listFailures() {
 			all[w.title] = append(all[w.title], savedFailure{Failure: failure, Version: failure.version})
 		}
-		if at := w.queue.lastDropped(); time.Since(at) < dropCountLifetime {
+		if droppedAt := w.queue.lastDropped(); time.Since(droppedAt) < dropCountLifetime {
 			_, count, _ := w.queue.counts()
-			drops := savedFailure{Failure: Failure{Event: "dropped events", At: at}, DroppedCount: count}
+			drops := savedFailure{Failure: Failure{Event: "dropped events", At: droppedAt}, DroppedCount: count}
 			all[w.title] = append(all[w.title], drops)
 		}
 	}

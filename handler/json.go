@@ -126,8 +126,8 @@ func (e *jsonEvent) checkText() error {
 		}
 	}
 	for _, t := range texts {
-		if what, text := t[0], t[1]; !utf8.ValidString(text) {
-			return fmt.Errorf("%s %q is not UTF-8 and cannot be put into JSON", what, text)
+		if label, text := t[0], t[1]; !utf8.ValidString(text) {
+			return fmt.Errorf("%s %q is not UTF-8 and cannot be put into JSON", label, text)
 		}
 	}
 	return nil

@@ -61,15 +61,15 @@ const exitNotFound = 127
 
 // missingCommandNote returns the note for a run that could not find a command, and "" for other runs.
 func missingCommandNote(r sandbox.Result) string {
-	what, name := "a command", "NAME"
+	kind, name := "a command", "NAME"
 	if match := missingCommandPattern().FindSubmatch(r.Stderr.Bytes()); match != nil {
 		name = string(match[1])
-		what = fmt.Sprintf("%q", name)
+		kind = fmt.Sprintf("%q", name)
 	} else if r.ExitCode != exitNotFound {
 		return ""
 	}
 	return fmt.Sprintf(`not found: %s; the PATH of handlers is always %s; to copy a program there, run as root: install "$(command -v %s)" /usr/local/bin/`,
-		what, sandbox.Path, name)
+		kind, sandbox.Path, name)
 }
 
 // missingCommandPattern matches the error of dash, bash or BusyBox for a command that is not on the PATH. The name

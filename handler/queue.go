@@ -52,9 +52,9 @@ const (
 	maxPayloadInMemory = 16 << 20
 )
 
-func newQueue(most int) *queue {
+func newQueue(limit int) *queue {
 	return &queue{
-		maxEvents: most, maxBytes: maxQueuedPayload, readyCh: make(chan struct{}, 1), inProgress: new(atomic.Int64),
+		maxEvents: limit, maxBytes: maxQueuedPayload, readyCh: make(chan struct{}, 1), inProgress: new(atomic.Int64),
 	}
 }
 
@@ -111,12 +111,12 @@ func (q *queue) moveEventsFrom(old *queue, push func(Event)) {
 		old.finishEvent(e)
 	}
 	_, dropped, _ := old.counts()
-	at := old.lastDropped()
+	droppedAt := old.lastDropped()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dropCount += dropped
 	if q.droppedAt.IsZero() {
-		q.droppedAt = at
+		q.droppedAt = droppedAt
 	}
 }
 
@@ -214,10 +214,10 @@ func (q *queue) counts() (waiting int, dropped uint64, overflowing bool) {
 }
 
 // restoreDropped sets how many events an earlier run of the agent has dropped, and the time of the latest drop.
-func (q *queue) restoreDropped(count uint64, at time.Time) {
+func (q *queue) restoreDropped(count uint64, droppedAt time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dropCount, q.droppedAt = count, at
+	q.dropCount, q.droppedAt = count, droppedAt
 }
 
 // lastDropped returns the time of the latest drop, or the zero time.

@@ -38,15 +38,15 @@ func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, erro
 	return Enrollment{Name: string(got.Identity.Name), Seeds: got.Join, Profile: secgossip.Profile(got.Profile)}, nil
 }
 
-func enrollHome(ctx context.Context, at homedir.Home, text, node string) (*enroll.Admission, error) {
-	if err := at.CheckEnroll(); err != nil {
+func enrollHome(ctx context.Context, home homedir.Home, text, node string) (*enroll.Admission, error) {
+	if err := home.CheckEnroll(); err != nil {
 		return nil, err
 	}
 	invitation, err := enroll.Find([]byte(text))
 	if err != nil {
 		return nil, err
 	}
-	if err := at.CheckInvitation(invitation); err != nil {
+	if err := home.CheckInvitation(invitation); err != nil {
 		return nil, err
 	}
 	var name pki.Name
@@ -58,8 +58,8 @@ func enrollHome(ctx context.Context, at homedir.Home, text, node string) (*enrol
 	case node != "":
 		return nil, errors.New("this invitation already contains a name: pass no node name")
 	}
-	hasNode := at.HasNodeAlone()
-	return at.Redeem(ctx, invitation, name, nil, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {
+	hasNode := home.HasNodeAlone()
+	return home.Redeem(ctx, invitation, name, nil, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {
 		if got.Identity.Kind == pki.KindClient && !hasNode && len(got.Join) == 1 {
 			issued.RPCAddr = got.Keeper + "@" + got.Join[0]
 		}

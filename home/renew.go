@@ -78,7 +78,7 @@ func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx conte
 // keepCertificatesStored writes each renewed certificate and each new root certificate to the home, until ctx is
 // cancelled. It retries after errors.
 func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan homedir.Files, logger *slog.Logger) {
-	again, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
+	retryTimer, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
 	defer tick.Stop()
 	var reminder retry.Reminder
 	for latest := (homedir.Files{Credential: n.Identity.Credential}); ; {
@@ -86,7 +86,7 @@ func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan homed
 		case <-ctx.Done():
 			return
 		case latest = <-renewals:
-		case <-again.C:
+		case <-retryTimer.C:
 		case <-tick.C:
 			if !n.hasNewRoot() || bytes.Equal(latest.Bundle, n.Trust.Bundle()) {
 				continue
@@ -97,10 +97,10 @@ func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan homed
 			logger.Error("cannot store the certificate of this node: the node retries", "error", err)
 		}
 		if err != nil {
-			again.RecordFailure()
+			retryTimer.RecordFailure()
 			continue
 		}
-		again.RecordSuccess()
+		retryTimer.RecordSuccess()
 	}
 }
 

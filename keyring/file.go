@@ -295,8 +295,8 @@ func (f *File) seal(s state) ([]byte, error) {
 
 // holdsEpoch reports whether the state has an epoch with the number and the same Secret pointer as e.
 func (s state) holdsEpoch(e Epoch) bool {
-	for _, held := range s.epochs {
-		if held.Number == e.Number && held.Secret == e.Secret {
+	for _, stored := range s.epochs {
+		if stored.Number == e.Number && stored.Secret == e.Secret {
 			return true
 		}
 	}

@@ -68,8 +68,8 @@ func (k *Keyring) Install(e Epoch) error {
 	if err := k.checkNewEpoch(e); err != nil {
 		return err
 	}
-	if held, ok := k.copyEpoch(e.Number); ok {
-		if held.Secret.Commitment() == e.Secret.Commitment() {
+	if stored, ok := k.copyEpoch(e.Number); ok {
+		if stored.Secret.Commitment() == e.Secret.Commitment() {
 			return fmt.Errorf("epoch %d: %w", e.Number, ErrKnown)
 		}
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrConflict)
@@ -91,16 +91,18 @@ func (k *Keyring) Replace(e Epoch) error {
 	if err := k.checkNewEpoch(e); err != nil {
 		return err
 	}
-	held, ok := k.copyEpoch(e.Number)
+	stored, ok := k.copyEpoch(e.Number)
 	switch {
 	case !ok:
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrUnknownEpoch)
-	case held.Secret.Commitment() == e.Secret.Commitment():
+	case stored.Secret.Commitment() == e.Secret.Commitment():
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrKnown)
 	}
-	k.setEpochsWith(e, slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == held.Number }))
+	k.setEpochsWith(e, slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool {
+		return e.Number == stored.Number
+	}))
 	if !k.isDraft {
-		held.Secret.Destroy()
+		stored.Secret.Destroy()
 	}
 	return nil
 }

@@ -13,20 +13,21 @@ func onVolume(path string) bool {
 	if err != nil {
 		return false
 	}
-	for _, at := range []string{path, filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
+	for _, candidate := range []string{path, filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
 		var stat unix.Statx_t
 		var fs unix.Statfs_t
-		if unix.Statx(unix.AT_FDCWD, at, 0, unix.STATX_MODE, &stat) != nil || unix.Statfs(at, &fs) != nil {
+		if unix.Statx(unix.AT_FDCWD, candidate, 0, unix.STATX_MODE, &stat) != nil ||
+			unix.Statfs(candidate, &fs) != nil {
 			return false
 		}
-		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || at == "/" {
+		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || candidate == "/" {
 			continue
 		}
 		// A read-only mount that many users can add files to, such as /nix/store, is not for secrets.
 		// Kubernetes volumes also have open modes, but are in memory or contain ..data.
 		inMemory := fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC
 		return fs.Flags&unix.ST_RDONLY != 0 &&
-			(inMemory || stat.Mode&0o022 == 0 || unix.Access(filepath.Join(at, "..data"), unix.F_OK) == nil)
+			(inMemory || stat.Mode&0o022 == 0 || unix.Access(filepath.Join(candidate, "..data"), unix.F_OK) == nil)
 	}
 	return false
 }

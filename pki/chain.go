@@ -100,8 +100,8 @@ func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]
 }
 
 func isRoot(cert *x509.Certificate) bool {
-	who, err := subjectOf(cert)
-	return err == nil && who.class == classRoot
+	certSubject, err := subjectOf(cert)
+	return err == nil && certSubject.class == classRoot
 }
 
 // pathOf returns the verified path from certs[0] to a root. replaced is true if that root was replaced. If
@@ -152,7 +152,7 @@ func (r roots) verifyUnderReplacedRoot(certs []*x509.Certificate) ([]*x509.Certi
 	return verifyUnder(pool, certs, r.list[i].retirement.NotAfter)
 }
 
-func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) ([]*x509.Certificate, error) {
+func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, verifyAt time.Time) ([]*x509.Certificate, error) {
 	intermediates := x509.NewCertPool()
 	for i, cert := range certs {
 		if _, err := requireEd25519(cert); err != nil {
@@ -165,7 +165,7 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 	paths, err := certs[0].Verify(x509.VerifyOptions{
 		Roots:         pool,
 		Intermediates: intermediates,
-		CurrentTime:   at,
+		CurrentTime:   verifyAt,
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // the profile check compares the usages exactly
 	})
 	if err != nil {

@@ -21,16 +21,17 @@ type Description struct {
 // Describe returns the content of a certificate of any class. It checks the profile (ErrProfile), but neither
 // the signature nor the time. Trust the result only if the certificate was verified.
 func Describe(cert *x509.Certificate) (Description, error) {
-	who, err := checkProfile(cert)
+	certSubject, err := checkProfile(cert)
 	if err != nil {
 		return Description{}, err
 	}
-	return describeIdentity(who, cert), nil
+	return describeIdentity(certSubject, cert), nil
 }
 
-func describeIdentity(who subject, cert *x509.Certificate) Description {
+func describeIdentity(certSubject subject, cert *x509.Certificate) Description {
 	return Description{
-		Class: who.class, Cluster: who.cluster, Name: who.name, Key: bytes.Clone(cert.PublicKey.(ed25519.PublicKey)),
+		Class: certSubject.class, Cluster: certSubject.cluster, Name: certSubject.name,
+		Key:       bytes.Clone(cert.PublicKey.(ed25519.PublicKey)),
 		NotBefore: cert.NotBefore, NotAfter: cert.NotAfter, Term: TermOf(cert),
 	}
 }
@@ -42,8 +43,8 @@ func (t *Trust) Authorities() (all []Description) {
 	defer t.mu.RUnlock()
 	for _, list := range [][]*x509.Certificate{t.roots.certs, t.issuers} {
 		for _, cert := range list {
-			if who, err := subjectOf(cert); err == nil { // never fails: checked when the certificate was added
-				all = append(all, describeIdentity(who, cert))
+			if certSubject, err := subjectOf(cert); err == nil { // never fails: checked when the certificate was added
+				all = append(all, describeIdentity(certSubject, cert))
 			}
 		}
 	}

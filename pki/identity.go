@@ -25,21 +25,23 @@ func (id Identity) String() string {
 // profile (ErrProfile, ErrForeign), but neither the signature nor the time. Trust the result only after
 // [Trust.VerifyChain].
 func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
-	who, err := checkProfile(cert)
+	certSubject, err := checkProfile(cert)
 	if err != nil {
 		return Identity{}, err
 	}
-	if who.cluster != cluster {
-		return Identity{}, fmt.Errorf("certificate of %s is %w: it is of cluster %q", who, ErrForeign, who.cluster)
+	if certSubject.cluster != cluster {
+		return Identity{}, fmt.Errorf("certificate of %s is %w: it is of cluster %q",
+			certSubject, ErrForeign, certSubject.cluster)
 	}
-	id := Identity{Cluster: who.cluster, Name: who.name, Key: cert.PublicKey.(ed25519.PublicKey)}
-	switch who.class {
+	id := Identity{Cluster: certSubject.cluster, Name: certSubject.name, Key: cert.PublicKey.(ed25519.PublicKey)}
+	switch certSubject.class {
 	case classNode:
 		id.Kind = KindNode
 	case classClient:
 		id.Kind = KindClient
 	default:
-		return Identity{}, fmt.Errorf("certificate of %s %w: it must be a node's or a client's", who, ErrProfile)
+		return Identity{}, fmt.Errorf("certificate of %s %w: it must be a node's or a client's",
+			certSubject, ErrProfile)
 	}
 	return id, nil
 }

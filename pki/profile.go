@@ -164,14 +164,14 @@ func (s subject) nameConstraints() extension {
 // signCertificate writes. Threat K11. It checks neither the signature nor the time, and leaves the value of
 // the authority key id to verifyPath. Certificates before version 3 fail, because they have no extensions.
 func checkProfile(cert *x509.Certificate) (subject, error) {
-	who, err := subjectOf(cert)
+	certSubject, err := subjectOf(cert)
 	if err != nil {
 		return subject{}, fmt.Errorf("certificate %w: %w", ErrProfile, err)
 	}
-	if err := who.checkSubject(cert); err != nil {
-		return subject{}, fmt.Errorf("certificate of %s %w: %w", who, ErrProfile, err)
+	if err := certSubject.checkSubject(cert); err != nil {
+		return subject{}, fmt.Errorf("certificate of %s %w: %w", certSubject, ErrProfile, err)
 	}
-	return who, nil
+	return certSubject, nil
 }
 
 func (s subject) checkSubject(cert *x509.Certificate) error {

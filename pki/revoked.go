@@ -70,6 +70,6 @@ func (t *Trust) CheckIssuance(i Issuance) error {
 // CombinedTrustList returns the nodes that are on all current trust lists, and the keys that any of them has
 // invalidated. Use it only for display.
 func (t *Trust) CombinedTrustList() TrustList {
-	held := t.storedLists()
-	return TrustList{Nodes: slices.Clone(held.nodes), Ended: slices.Clone(held.endedKeys)}
+	lists := t.storedLists()
+	return TrustList{Nodes: slices.Clone(lists.nodes), Ended: slices.Clone(lists.endedKeys)}
 }

@@ -28,8 +28,8 @@ func NewRoot(cluster Name, key crypto.Signer, now time.Time) ([]byte, error) {
 		return nil, err
 	}
 	notBefore := now.UTC().Add(-Backdate).Truncate(time.Second)
-	who := subject{cluster, classRoot, cluster}
-	template := who.template(public, nil, notBefore, now.UTC().Add(RootLife).Truncate(time.Second))
+	certSubject := subject{cluster, classRoot, cluster}
+	template := certSubject.template(public, nil, notBefore, now.UTC().Add(RootLife).Truncate(time.Second))
 	return x509.CreateCertificate(rand.Reader, template, template, public, key)
 }
 

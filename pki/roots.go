@@ -208,15 +208,15 @@ func (r roots) encodeBundle() [][]byte {
 func parseRoots(certs []*x509.Certificate) (roots, error) {
 	var cluster Name
 	for i, cert := range certs {
-		who, err := checkRoot(cert)
+		certSubject, err := checkRoot(cert)
 		if err != nil {
 			return roots{}, err
 		}
 		if i == 0 {
-			cluster = who.cluster
+			cluster = certSubject.cluster
 		}
-		if who.cluster != cluster {
-			return roots{}, fmt.Errorf("roots of two clusters, %q and %q", cluster, who.cluster)
+		if certSubject.cluster != cluster {
+			return roots{}, fmt.Errorf("roots of two clusters, %q and %q", cluster, certSubject.cluster)
 		}
 	}
 	r, left := newRoots([]root{{selfSigned: certs[0]}}), slices.Clone(certs[1:])
@@ -226,11 +226,11 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 	for learned := true; learned; {
 		learned = false
 		left = slices.DeleteFunc(left, func(cert *x509.Certificate) bool {
-			next, news, err := r.withCertificate(cert)
-			if err == nil && news {
+			next, isNew, err := r.withCertificate(cert)
+			if err == nil && isNew {
 				r, learned = next, true
 			}
-			return err == nil && news
+			return err == nil && isNew
 		})
 	}
 	switch {
@@ -248,26 +248,27 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 
 // addRoot adds a certificate that a root key of this cluster has signed for itself or for another root key.
 func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err error) {
-	who, err := checkRoot(cert)
+	certSubject, err := checkRoot(cert)
 	if err != nil {
 		return false, err
 	}
-	if who.cluster != t.name {
-		return false, fmt.Errorf("certificate of %s is %w: it is of cluster %q", who, ErrForeign, who.cluster)
+	if certSubject.cluster != t.name {
+		return false, fmt.Errorf("certificate of %s is %w: it is of cluster %q",
+			certSubject, ErrForeign, certSubject.cluster)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(cert.AuthorityKeyId) == 0 && t.roots.findRoot(cert.SubjectKeyId) == 0 {
-		return false, fmt.Errorf("certificate of %s %w: it is the first root of the cluster", who, ErrProfile)
+		return false, fmt.Errorf("certificate of %s %w: it is the first root of the cluster", certSubject, ErrProfile)
 	}
-	next, news, err := t.roots.withCertificate(cert)
-	if err != nil || !news {
+	next, isNew, err := t.roots.withCertificate(cert)
+	if err != nil || !isNew {
 		return false, err
 	}
 	// A certificate that retires a root is expired by design, so its time is not checked.
 	if next.findRoot(cert.SubjectKeyId) >= next.findRoot(signerOf(cert)) {
 		if err := checkCertificateTime(cert, now); err != nil {
-			return false, fmt.Errorf("certificate of %s %w", who, err)
+			return false, fmt.Errorf("certificate of %s %w", certSubject, err)
 		}
 	}
 	t.setRootsLocked(next)

@@ -17,15 +17,15 @@ var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrS
 func (t *Trust) CheckList(
 	kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark,
 ) (isListed bool, err error) {
-	held := t.storedLists()
+	lists := t.storedLists()
 	switch {
-	case len(held.lists) == 0:
+	case len(lists.lists) == 0:
 		return false, nil
-	case hasEntry(held.endedKeys, KeyEntry(key)):
+	case hasEntry(lists.endedKeys, KeyEntry(key)):
 		return false, ErrNotListed
-	case kind == KindNode && hasEntry(held.nodes, NodeEntry(name, key)):
+	case kind == KindNode && hasEntry(lists.nodes, NodeEntry(name, key)):
 		return true, nil
-	case mark != held.mark, hasEntry(held.endedKeys, ListEntry(signer)):
+	case mark != lists.mark, hasEntry(lists.endedKeys, ListEntry(signer)):
 		return false, ErrNotListed
 	}
 	return false, nil

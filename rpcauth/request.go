@@ -157,8 +157,8 @@ func (k *requestKind) checkRequestBody(body signedBody) error {
 	if b.ExpiresAt > maxUnixMillis || b.IssuedAt >= b.ExpiresAt {
 		return fmt.Errorf("%s must expire after it was issued", k.nounWithArticle)
 	}
-	if most := b.IssuedAt + MaxLamportAhead; b.LTime < 1 || b.LTime > most {
-		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, most, pki.Tolerance)
+	if limit := b.IssuedAt + MaxLamportAhead; b.LTime < 1 || b.LTime > limit {
+		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, limit, pki.Tolerance)
 	}
 	if life := b.ExpiresAt - b.IssuedAt; life > uint64(k.maxLife.Milliseconds()) {
 		return fmt.Errorf("%s that lives for %v: the limit is %v",

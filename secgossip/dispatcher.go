@@ -98,7 +98,7 @@ func (d dispatcher) QueueEpochEvent(e EpochEvent) {
 	d.notices.addChange(func() { d.config.Observer.EpochEvent(e) })
 }
 
-func (d dispatcher) NoteValues(news []*values.Value) { d.onValuesChanged(news) }
+func (d dispatcher) NoteValues(changed []*values.Value) { d.onValuesChanged(changed) }
 
 func (d dispatcher) NoteAccepted(e Event) {
 	if d.config.Accepted != nil {
@@ -132,16 +132,16 @@ func (d dispatcher) QueueQuery(q Query) {
 }
 
 // NoteRevocations disconnects each revoked member at once, and reports it to the observer. It then gossips
-// the new revocations. news is nil after a new trust list.
-func (d dispatcher) NoteRevocations(news [][]byte) {
+// the new revocations. The list is nil after a new trust list.
+func (d dispatcher) NoteRevocations(revocations [][]byte) {
 	d.roster.ResetValidPeers()
 	d.transport.CutOffRevoked()
 	d.members.ReportEvictions()
 	d.values.Recheck()
-	d.firstSeen.AddRevocations(news)
-	d.revocationGossip.SpreadEach(news)
-	d.reportRevocations(news)
-	if news == nil {
+	d.firstSeen.AddRevocations(revocations)
+	d.revocationGossip.SpreadEach(revocations)
+	d.reportRevocations(revocations)
+	if revocations == nil {
 		d.applyTrustLists()
 	}
 }

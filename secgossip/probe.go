@@ -66,19 +66,19 @@ func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*gua
 		answer.Err = ErrTooOld
 		return answer
 	}
-	about := []*guard.Peer{n.roster.Get(n.config.Identity.Name)}
+	subjects := []*guard.Peer{n.roster.Get(n.config.Identity.Name)}
 	for _, p := range peers {
 		if p.Name != member.Name {
-			about = append(about, p)
+			subjects = append(subjects, p)
 		}
 	}
-	probed, err := n.transport.Probe(ctx, member, about)
+	probed, err := n.transport.Probe(ctx, member, subjects)
 	answer.Err, answer.From, answer.Ways = err, probed.From, make(map[string]string)
-	for _, at := range probed.Endpoints {
-		answer.Endpoints = append(answer.Endpoints, probedEndpoint(at))
+	for _, endpoint := range probed.Endpoints {
+		answer.Endpoints = append(answer.Endpoints, probedEndpoint(endpoint))
 	}
-	for i, way := range probed.Routes[:min(len(probed.Routes), len(about))] {
-		answer.setRoute(about[i], way)
+	for i, way := range probed.Routes[:min(len(probed.Routes), len(subjects))] {
+		answer.setRoute(subjects[i], way)
 	}
 	return answer
 }
@@ -92,9 +92,9 @@ func (p *Probe) setRoute(to *guard.Peer, way wire.Route) {
 	}
 }
 
-func probedEndpoint(at transport.ProbedEndpoint) ProbedEndpoint {
-	return ProbedEndpoint{At: at.At, Short: at.HasShortEcho, Full: at.HasFullEcho, Stream: []string{
+func probedEndpoint(endpoint transport.ProbedEndpoint) ProbedEndpoint {
+	return ProbedEndpoint{At: endpoint.At, Short: endpoint.HasShortEcho, Full: endpoint.HasFullEcho, Stream: []string{
 		wire.DialSucceeded: "yes", wire.DialRefused: "refused",
 		wire.DialTimedOut: "silent", wire.DialWrongPeer: "stranger",
-	}[at.DialResult]}
+	}[endpoint.DialResult]}
 }

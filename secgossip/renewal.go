@@ -100,8 +100,8 @@ func AskToReturn(ctx context.Context, config Config, addresses []string, request
 	for _, address := range addresses {
 		endpoints, err := members.Resolve(ctx, address)
 		problems = append(problems, err)
-		for _, at := range endpoints {
-			answer, err := returning.RequestCertificate(ctx, at, request)
+		for _, endpoint := range endpoints {
+			answer, err := returning.RequestCertificate(ctx, endpoint, request)
 			if err == nil {
 				return answer, nil
 			}
@@ -126,8 +126,8 @@ func pickRenewalAddresses(nodes []wire.Record, trust *pki.Trust) []string {
 		if c, err := trust.ReadVerified(r.Credential); err == nil && c.HasRole(pki.RoleKeeper) {
 			to = &keepers
 		}
-		for _, at := range r.Endpoints {
-			*to = append(*to, at.String())
+		for _, endpoint := range r.Endpoints {
+			*to = append(*to, endpoint.String())
 		}
 	}
 	shuffle(keepers)

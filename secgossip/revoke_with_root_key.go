@@ -26,7 +26,9 @@ import (
 func (ss *SavedState) RevokeByRoot(
 	root *pki.Authority, order RevocationRequest, now time.Time,
 ) (signed [][]byte, valid []string, err error) {
-	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
+	refused := func(label string) ([][]byte, []string, error) {
+		return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, label)
+	}
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
 		return refused("this needs the root key and an order to evict, ban or unban a node")
 	}
@@ -52,15 +54,15 @@ func (ss *SavedState) RevokeByRoot(
 		}
 	}
 	var all []wire.Revocation
-	for _, held := range ss.revocations.List() {
+	for _, revocation := range ss.revocations.List() {
 		switch {
-		case held.Subject.Kind == wire.KindNode && held.Subject.Name == order.Name:
-			keys[held.Subject.Key] = true
-		case held.Keeper != order.Name:
-		case held.Subject.Kind == wire.KindNode && ss.knownAsKeeper(held.Subject.Name):
-			valid = append(valid, held.Subject.Name)
+		case revocation.Subject.Kind == wire.KindNode && revocation.Subject.Name == order.Name:
+			keys[revocation.Subject.Key] = true
+		case revocation.Keeper != order.Name:
+		case revocation.Subject.Kind == wire.KindNode && ss.knownAsKeeper(revocation.Subject.Name):
+			valid = append(valid, revocation.Subject.Name)
 		default:
-			all = append(all, held.Revocation)
+			all = append(all, revocation.Revocation)
 		}
 	}
 	if len(keys) == 0 {
@@ -78,9 +80,9 @@ func (ss *SavedState) RevokeByRoot(
 // unbanByRoot signs an unban for each ban of the node in template.
 func (ss *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
-	for _, held := range ss.revocations.ByName(wire.KindNode, template.Name) {
-		if held.IssuedBefore.After(now) {
-			template.Subject, template.Verb = held.Subject, wire.VerbUnban
+	for _, revocation := range ss.revocations.ByName(wire.KindNode, template.Name) {
+		if revocation.IssuedBefore.After(now) {
+			template.Subject, template.Verb = revocation.Subject, wire.VerbUnban
 			all = append(all, template)
 		}
 	}
@@ -120,9 +122,9 @@ func (ss *SavedState) signWithOneTimeKeeper(
 	for i := range all {
 		revocation := &all[i]
 		revocation.Keeper, revocation.IssuedAt = string(name), now // the signer's credential is not valid earlier
-		for _, held := range ss.revocations.List() {
-			if held.Subject == revocation.Subject && !revocation.IssuedAt.After(held.IssuedAt) {
-				revocation.IssuedAt = held.IssuedAt.Add(time.Millisecond)
+		for _, stored := range ss.revocations.List() {
+			if stored.Subject == revocation.Subject && !revocation.IssuedAt.After(stored.IssuedAt) {
+				revocation.IssuedAt = stored.IssuedAt.Add(time.Millisecond)
 			}
 		}
 		life = max(life, revocation.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt

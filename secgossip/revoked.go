@@ -42,9 +42,9 @@ func (n *Node) confirmLocally(confirmed, missing []string) (_, _ []string) {
 	return slices.Delete(confirmed, own, own+1), slices.Sorted(slices.Values(append(missing, n.Name())))
 }
 
-// reportRevocations passes new revocations to Config.OnRevocations. news holds pairs of revocation and credential.
-func (n *Node) reportRevocations(news [][]byte) {
-	if n.config.OnRevocations != nil && len(news) > 0 {
-		n.config.OnRevocations(epochs.ExportNews(news))
+// reportRevocations passes new revocations to Config.OnRevocations. The list holds pairs of revocation and credential.
+func (n *Node) reportRevocations(revocations [][]byte) {
+	if n.config.OnRevocations != nil && len(revocations) > 0 {
+		n.config.OnRevocations(epochs.ExportNews(revocations))
 	}
 }

@@ -182,9 +182,9 @@ func (n *Node) recordValue(v Value) {
 }
 
 // onValuesChanged logs new values and passes them to Config.OnValues.
-func (n *Node) onValuesChanged(news []*values.Value) {
+func (n *Node) onValuesChanged(changed []*values.Value) {
 	var exported []Value
-	for _, v := range news {
+	for _, v := range changed {
 		n.clocks.WitnessEvent(v.Number) // an event that is fired later must have a higher number than the value
 		n.recordValue(exportValue(v, n.config.Trust))
 		n.config.Logger.Info("value changed", slog.String("value", v.Name),

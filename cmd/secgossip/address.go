@@ -22,24 +22,24 @@ const serfAddrVariable = "SERF_RPC_ADDR"
 
 // isLocalAddress reports whether an agent on this host could listen on addr.
 func isLocalAddress(addr string) bool {
-	at, err := netip.ParseAddrPort(addr)
+	address, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return false
 	}
-	if at.Addr().IsUnspecified() || at.Addr().IsLoopback() {
+	if address.Addr().IsUnspecified() || address.Addr().IsLoopback() {
 		return true
 	}
-	ours, err := net.InterfaceAddrs()
-	return err == nil && slices.ContainsFunc(ours, func(a net.Addr) bool {
+	localAddrs, err := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(localAddrs, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
-		return err == nil && prefix.Addr() == at.Addr().Unmap().WithZone("")
+		return err == nil && prefix.Addr() == address.Addr().Unmap().WithZone("")
 	})
 }
 
 // hostAddresses returns the global unicast addresses of this host, including private addresses.
 func hostAddresses() (all []netip.AddrPort) {
-	ours, _ := net.InterfaceAddrs() // after an error, the result is empty
-	for _, address := range ours {
+	localAddrs, _ := net.InterfaceAddrs() // after an error, the result is empty
+	for _, address := range localAddrs {
 		prefix, err := netip.ParsePrefix(address.String())
 		if err == nil && prefix.Addr().IsGlobalUnicast() {
 			all = append(all, netip.AddrPortFrom(prefix.Addr(), 0))
@@ -50,7 +50,7 @@ func hostAddresses() (all []netip.AddrPort) {
 
 // firstIfAllPrivate returns the first address if all addresses are private, and otherwise the zero address.
 func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
-	isPublic := func(at netip.AddrPort) bool { return !at.Addr().IsPrivate() }
+	isPublic := func(addr netip.AddrPort) bool { return !addr.Addr().IsPrivate() }
 	if len(all) == 0 || slices.ContainsFunc(all, isPublic) {
 		return netip.Addr{}
 	}
@@ -60,9 +60,9 @@ func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 // agentAddress returns the RPC address of the agent, and the source of that address for error messages. It
 // ignores inHome, the content of client/rpc-addr, if that is the default address, because new homes contain
 // the default.
-func (e *env) agentAddress(at homedir.Home, inHome string) (addr, from string, err error) {
-	theirs := os.Getenv(serfAddrVariable)
-	inSettings := sync.OnceValue(func() string { return settings.RPCAddrOf(at) })
+func (e *env) agentAddress(home homedir.Home, inHome string) (addr, from string, err error) {
+	serfAddr := os.Getenv(serfAddrVariable)
+	inSettings := sync.OnceValue(func() string { return settings.RPCAddrOf(home) })
 	switch {
 	case e.rpcAddr != "":
 		addr = e.rpcAddr
@@ -70,12 +70,12 @@ func (e *env) agentAddress(at homedir.Home, inHome string) (addr, from string, e
 		addr, from = inHome, "client/rpc-addr of the home"
 	case inSettings() != "":
 		addr, from = inSettings(), "config.yaml of the home"
-	case theirs != "":
-		addr, from = theirs, serfAddrVariable
+	case serfAddr != "":
+		addr, from = serfAddr, serfAddrVariable
 	}
-	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddrVariable && theirs != "" && theirs != addr {
+	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddrVariable && serfAddr != "" && serfAddr != addr {
 		e.warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent",
-			serfAddrVariable, safeText(theirs), from, safeText(addr)))
+			serfAddrVariable, safeText(serfAddr), from, safeText(addr)))
 	}
 	if err := client.CheckAddr(addr); err != nil && from != "" {
 		return "", "", fmt.Errorf("%w: %s: %w", errUsage, from, err)

@@ -27,12 +27,12 @@ func newAgentCmd(e *env) *cobra.Command {
 		Short:   "Run the agent",
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			flags, badTags := e.settingsOfFlags(cmd.Flags())
-			file := settings.NewFiles(at, files)
+			file := settings.NewFiles(home, files)
 			inFile, badFile := file.Read()
 			_, isPartial := errors.AsType[*settings.Mistakes](badFile)
-			if hint := at.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
+			if hint := home.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
 				badFile = &homedir.Problem{Err: badFile, Next: hint}
 			}
 			e.warnOfCopies(file)
@@ -41,26 +41,26 @@ func newAgentCmd(e *env) *cobra.Command {
 				e.warn(doubts.Error())
 				doubts = nil
 			}
-			theirs, badTheirs := e.settingsOfSerf(at)
+			serfValues, badTheirs := e.settingsOfSerf(home)
 			// Command-line flags override the files, also after a reload.
-			flags = theirs.Merge(flags)
+			flags = serfValues.Merge(flags)
 			all, badValues := inFile.Merge(flags).Parse()
 			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs, badValues)
 			if check && (badFile == nil || isPartial) {
-				_, ignored := all.WithFolderHandlers(settings.ListFolder(at))
+				_, ignored := all.WithFolderHandlers(settings.ListFolder(home))
 				for _, file := range ignored {
 					if !file.MayBeIntended {
 						e.warn(safeText(file.String()))
 					}
 				}
-				e.warnOfReadOnlyPaths(cmd.Context(), at, all)
-				if err := agent.Check(at, all, mistakes); err != nil {
+				e.warnOfReadOnlyPaths(cmd.Context(), home, all)
+				if err := agent.Check(home, all, mistakes); err != nil {
 					return err
 				}
 				return e.printResult(map[string]bool{"ok": true}, e.withHints(func(w io.Writer) {
 					fmt.Fprintln(w, "An agent can start with these settings, and its handlers can run")
-					if pid := at.LockedBy(); pid != "" {
+					if pid := home.LockedBy(); pid != "" {
 						fmt.Fprintf(w, "An agent is running with this home, process %s: run `secgossip reload` or restart it to apply the settings\n", pid)
 					}
 				}))
@@ -68,13 +68,13 @@ func newAgentCmd(e *env) *cobra.Command {
 			if mistakes != nil {
 				return fmt.Errorf("%w: %w", agent.ErrSetup, mistakes)
 			}
-			again := func() (settings.Settings, error) {
+			reload := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
 				e.warnOfCopies(file)
 				all, badValues := inFile.Merge(flags).Parse()
 				return all, errors.Join(err, inFile.CheckFilters(), badValues)
 			}
-			return e.runAgent(at, all, agent.Source{Reread: again, Inspect: file.Watch(flags).Inspect})
+			return e.runAgent(home, all, agent.Source{Reread: reload, Inspect: file.Watch(flags).Inspect})
 		}),
 	}
 	f := cmd.Flags()
@@ -148,11 +148,11 @@ func parseTags(flag string, list []string) (map[string]string, error) {
 }
 
 // runAgent runs an agent until a signal or a client stops it.
-func (e *env) runAgent(at homedir.Home, all settings.Settings, source agent.Source) error {
+func (e *env) runAgent(home homedir.Home, all settings.Settings, source agent.Source) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	e.stderr = logs.NewFormatWriter(all.LogFormat, e.stderr) // the final error uses the log format, too
 	fmt.Fprintln(e.stderr, "==> Starting secgossip agent...")
-	return agent.Run(release(), at, all, source, e.stderr, signals)
+	return agent.Run(release(), home, all, source, e.stderr, signals)
 }

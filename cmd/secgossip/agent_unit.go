@@ -23,8 +23,8 @@ var protectedFolders = map[string][]string{
 
 // warnOfReadOnlyPaths warns of writable paths that the systemd unit makes read-only. The sandbox test of
 // `agent --check` cannot find these paths, because the command runs outside the unit.
-func (e *env) warnOfReadOnlyPaths(ctx context.Context, at homedir.Home, all settings.Settings) {
-	if filepath.Clean(string(at)) != homedir.InstalledHome {
+func (e *env) warnOfReadOnlyPaths(ctx context.Context, home homedir.Home, all settings.Settings) {
+	if filepath.Clean(string(home)) != homedir.InstalledHome {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -53,11 +53,11 @@ func newAgentsCmd(e *env) *cobra.Command {
 func (e *env) withAgentList(
 	change func(ctx context.Context, list *agentList, args []string) error,
 ) func(*cobra.Command, []string) error {
-	return e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) error {
+	return e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
 		if e.rpcAddr != "" {
 			return fmt.Errorf("%w: --rpc-addr: this command uses the agents that the home lists", errUsage)
 		}
-		list, err := e.readAgentList(at)
+		list, err := e.readAgentList(home)
 		if err != nil {
 			return err
 		}
@@ -68,13 +68,13 @@ func (e *env) withAgentList(
 	})
 }
 
-func (e *env) readAgentList(at homedir.Home) (*agentList, error) {
-	operator, err := at.LoadClient(time.Now())
+func (e *env) readAgentList(home homedir.Home) (*agentList, error) {
+	operator, err := home.LoadClient(time.Now())
 	if err != nil {
-		return nil, e.explainMissingClient(at, err)
+		return nil, e.explainMissingClient(home, err)
 	}
 	operator.Key.Destroy()
-	first, _, err := e.agentAddress(at, operator.RPCAddr)
+	first, _, err := e.agentAddress(home, operator.RPCAddr)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (e *env) readAgentList(at homedir.Home) (*agentList, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
-	list := &agentList{home: at, operator: operator}
+	list := &agentList{home: home, operator: operator}
 	list.agents, err = homedir.ParseAgents(all)
 	if err == nil && list.agents[0].Node == "" {
 		list.agents[0] = homedir.AgentAt(operator, list.agents[0].Addr)

@@ -29,23 +29,23 @@ type keeperHosts map[string]string
 
 // addKeepersToNewClient gives the keepers that answer to the new client in a home. It does nothing if the client is for
 // the agent of its own host, or if the user has listed the agents. The client works anyway, so an error is a warning.
-func (e *env) addKeepersToNewClient(ctx context.Context, at homedir.Home, isIssuedHere bool) {
-	first := at.ClientRPCAddr()
-	if !at.HasClientAlone() || first == "" || first == defaultRPC || strings.Contains(e.rpcAddr, ",") {
+func (e *env) addKeepersToNewClient(ctx context.Context, home homedir.Home, isIssuedHere bool) {
+	first := home.ClientRPCAddr()
+	if !home.HasClientAlone() || first == "" || first == defaultRPC || strings.Contains(e.rpcAddr, ",") {
 		return
 	}
 	own := *e
 	if own.rpcAddr = ""; isIssuedHere {
 		own.homeDir = "" // the hints are for the new client, on its own host
 	}
-	list, err := own.readAgentList(at)
+	list, err := own.readAgentList(home)
 	var keepers keeperHosts
 	switch {
 	case err != nil:
 	case isIssuedHere:
 		keepers = e.listLocalKeepers(ctx) // the client's agent may be unreachable from this host
 	default:
-		keepers, err = own.fetchKeepers(ctx, at, list.agents)
+		keepers, err = own.fetchKeepers(ctx, home, list.agents)
 	}
 	if err == nil && len(keepers) > 0 {
 		err = own.addKeepers(ctx, list, keepers)
@@ -73,8 +73,8 @@ func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
 }
 
 // fetchKeepers returns the keepers that one of agents knows.
-func (e *env) fetchKeepers(ctx context.Context, at homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
-	agent, err := client.Open(string(at), joinAgents(agents, ","))
+func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
+	agent, err := client.Open(string(home), joinAgents(agents, ","))
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +125,11 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 
 // checkAgents calls all agents at once as the client of a home, and returns the error of each call. It uses one client,
 // because several clients would overwrite each other's revocations.
-func (e *env) checkAgents(ctx context.Context, at homedir.Home, agents []homedir.Agent) []error {
+func (e *env) checkAgents(ctx context.Context, home homedir.Home, agents []homedir.Agent) []error {
 	if len(agents) == 0 {
 		return nil
 	}
-	all, err := client.Open(string(at), joinAgents(agents, ","))
+	all, err := client.Open(string(home), joinAgents(agents, ","))
 	if err != nil {
 		return slices.Repeat([]error{err}, len(agents))
 	}
@@ -137,12 +137,12 @@ func (e *env) checkAgents(ctx context.Context, at homedir.Home, agents []homedir
 	results := make([]error, len(agents))
 	var checks sync.WaitGroup
 	for i := range agents {
-		one := all.AgentServiceClient
-		if several, ok := one.(*rpc.Failover); ok {
-			one = several.Clients()[i]
+		agentClient := all.AgentServiceClient
+		if several, ok := agentClient.(*rpc.Failover); ok {
+			agentClient = several.Clients()[i]
 		}
 		checks.Go(func() {
-			if _, results[i] = e.fetchTrust(ctx, one); errors.Is(results[i], context.DeadlineExceeded) {
+			if _, results[i] = e.fetchTrust(ctx, agentClient); errors.Is(results[i], context.DeadlineExceeded) {
 				results[i] = errors.New("no answer")
 			}
 		})

@@ -100,17 +100,17 @@ func auditLine(r audit.Record, another bool) string {
 // readAudit verifies the audit log of this host and passes every record to the callback. It returns the node name
 // and the head of the log, which is the number and hash of the latest record.
 func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
-	at, dir, err := e.homeWithStateDir()
+	home, dir, err := e.homeWithStateDir()
 	if err != nil {
 		return "", head, err
 	}
-	by, err := at.Signer(dir)
+	by, err := home.Signer(dir)
 	if err != nil {
 		return "", head, err
 	}
 	head, err = audit.Read(dir.State(), by.Key, by.Cluster, each)
-	if broken, ok := errors.AsType[*audit.ChainError](err); ok {
-		err = brokenAudit(broken)
+	if chainErr, ok := errors.AsType[*audit.ChainError](err); ok {
+		err = brokenAudit(chainErr)
 	} else if errors.Is(err, fs.ErrPermission) {
 		err = &homedir.Problem{Err: err, Next: "run this as root, or as the agent's user"}
 	} else if err == nil && head.Number == 0 {
@@ -122,9 +122,9 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	return by.Name, head, err
 }
 
-func brokenAudit(broken *audit.ChainError) error {
+func brokenAudit(chainErr *audit.ChainError) error {
 	return &homedir.Problem{
-		Err:  fmt.Errorf("the audit log is not as it was written: %w", broken),
+		Err:  fmt.Errorf("the audit log is not as it was written: %w", chainErr),
 		Next: "inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a disk failure, or a change by root",
 	}
 }
@@ -166,8 +166,8 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				}
 			}
 			slices.Sort(view.Witnesses)
-			if broken := audit.CompareWithWitnesses(hashes, head.Number, witnessed); broken != nil {
-				return brokenAudit(broken)
+			if chainErr := audit.CompareWithWitnesses(hashes, head.Number, witnessed); chainErr != nil {
+				return brokenAudit(chainErr)
 			}
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)

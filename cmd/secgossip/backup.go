@@ -23,7 +23,7 @@ func newBackupCmd(e *env) *cobra.Command {
 		Short:   "Back up this host to one encrypted file",
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
 				return &homedir.Problem{
@@ -31,22 +31,22 @@ func newBackupCmd(e *env) *cobra.Command {
 					Next: "a backup is never overwritten: name another file",
 				}
 			}
-			if err := passphrase.checkFlags(at); err != nil {
+			if err := passphrase.checkFlags(home); err != nil {
 				return err
 			}
-			if at.HasRoot() && passphrase.fileToCreate != "" {
+			if home.HasRoot() && passphrase.fileToCreate != "" {
 				return &homedir.Problem{
 					Err:  fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", errUsage),
 					Next: "replace --create-passphrase-file with --passphrase-file",
 				}
 			}
 			order := homedir.BackupOptions{WorkFactor: e.workFactor}
-			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if at.HasRoot() {
+			if home.HasRoot() {
 				order.Passphrase, err = e.passphrase(ctx, passphrase.file, "Passphrase of the root key: ")
 			} else {
 				order.Passphrase, err = e.obtainNewPassphrase(ctx, passphrase, "Passphrase for the backup: ")
@@ -55,7 +55,7 @@ func newBackupCmd(e *env) *cobra.Command {
 				return err
 			}
 			defer clear(order.Passphrase)
-			sealed, err := at.Backup(order, time.Now())
+			sealed, err := home.Backup(order, time.Now())
 			if err != nil {
 				return err
 			}
@@ -67,9 +67,9 @@ func newBackupCmd(e *env) *cobra.Command {
 				return err
 			}
 			e.recordChange("a backup was written to %s", out)
-			return e.printResult(map[string]any{"out": out, "root": at.HasRoot()}, func(w io.Writer) {
-				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls this host", at, out)
-				if at.HasRoot() {
+			return e.printResult(map[string]any{"out": out, "root": home.HasRoot()}, func(w io.Writer) {
+				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls this host", home, out)
+				if home.HasRoot() {
 					fmt.Fprint(w, " and the cluster.\n")
 					return
 				}
@@ -90,9 +90,9 @@ func newRestoreCmd(e *env) *cobra.Command {
 		Short:   "Restore a host from its backup",
 		Example: "  secgossip restore web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			if !onlyRoot {
-				if err := at.CheckVacant(); err != nil {
+				if err := home.CheckVacant(); err != nil {
 					return err // fail before the passphrase prompt
 				}
 			}
@@ -116,9 +116,9 @@ func newRestoreCmd(e *env) *cobra.Command {
 			defer clear(order.Passphrase)
 			order.Source = contextReader{ctx, order.Source}
 			if onlyRoot {
-				return e.restoreRoot(ctx, at, order)
+				return e.restoreRoot(ctx, home, order)
 			}
-			return e.restoreHome(ctx, at, order)
+			return e.restoreHome(ctx, home, order)
 		}),
 	}
 	flags := cmd.Flags()
@@ -128,21 +128,21 @@ func newRestoreCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.RestoreOptions) error {
-	restored, err := at.Restore(ctx, order, time.Now())
+func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.RestoreOptions) error {
+	restored, err := home.Restore(ctx, order, time.Now())
 	if err != nil {
 		return err
 	}
-	e.recordChange("the home %s was restored", at)
+	e.recordChange("the home %s was restored", home)
 	view := map[string]any{
-		"home": string(at), "cluster": restored.Cluster, "node": restored.Node,
+		"home": string(home), "cluster": restored.Cluster, "node": restored.Node,
 		"made": restored.CreatedAt, "root": restored.Root,
 		"renewed": append([]string{}, restored.RenewedCertificates...),
 	}
 	var own restoredSettings
 	var missing *missingSettings
 	if restored.Node != "" {
-		own = readRestoredSettings(at)
+		own = readRestoredSettings(home)
 		if missing = e.findMissingSettings(ctx, string(restored.Node), own); missing != nil {
 			view["missing"] = missing
 		}
@@ -151,7 +151,7 @@ func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.Re
 	e.rpcAddr = ""
 	return e.printResult(view, e.withHints(func(w io.Writer) {
 		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",
-			at, formatDate(restored.CreatedAt), restored.Cluster)
+			home, formatDate(restored.CreatedAt), restored.Cluster)
 		if len(restored.RenewedCertificates) > 0 {
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.RenewedCertificates, ", "))
 		}
@@ -161,32 +161,32 @@ func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.Re
 		if restored.Opener != "" {
 			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, or put the file at the path in config.yaml.\n", restored.Opener)
 		}
-		if advertised, err := settings.ReadAdvertise(at); err == nil && len(advertised) > 0 {
+		if advertised, err := settings.ReadAdvertise(home); err == nil && len(advertised) > 0 {
 			fmt.Fprintf(w,
 				"Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
-				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
+				safeText(strings.Join(advertised, ", ")), filepath.Join(string(home), "config.yaml"))
 		}
 		if restored.Node != "" {
 			own.writeSettings(w)
 			missing.writeComparison(w)
 			fmt.Fprint(w, "Evictions and bans since then are not in the backup: it learns them from the first member that it meets. If no other host is left,\n"+
 				"repeat them once its agent runs: `secgossip evict NAME`, also for clients.\n")
-			fmt.Fprint(w, new(agentSetup).startText(at))
+			fmt.Fprint(w, new(agentSetup).startText(home))
 		}
 	}))
 }
 
-func (e *env) restoreRoot(ctx context.Context, at homedir.Home, order homedir.RestoreOptions) error {
-	release, err := at.LockRoot(ctx)
+func (e *env) restoreRoot(ctx context.Context, home homedir.Home, order homedir.RestoreOptions) error {
+	release, err := home.LockRoot(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if err := at.RestoreRoot(order); err != nil {
+	if err := home.RestoreRoot(order); err != nil {
 		return err
 	}
-	e.recordChange("the root was put into %s", at)
-	return e.printResult(map[string]string{"home": string(at)}, func(w io.Writer) {
-		fmt.Fprintf(w, "The cluster's root is in %s/ca. Make keepers with it, and remove it then.\n", at)
+	e.recordChange("the root was put into %s", home)
+	return e.printResult(map[string]string{"home": string(home)}, func(w io.Writer) {
+		fmt.Fprintf(w, "The cluster's root is in %s/ca. Make keepers with it, and remove it then.\n", home)
 	})
 }

@@ -43,16 +43,16 @@ func (e *env) connect() (*session, error) {
 	if e.isHandlerWithoutClient() {
 		return nil, errHandlerHasNoClient
 	}
-	at, err := e.home()
+	home, err := e.home()
 	if err != nil {
 		return nil, err
 	}
-	operator, err := at.LoadClient(time.Now())
+	operator, err := home.LoadClient(time.Now())
 	if err != nil {
-		return nil, e.explainMissingClient(at, err)
+		return nil, e.explainMissingClient(home, err)
 	}
 	e.warnOfClientEnd(operator, time.Now())
-	addr, from, err := e.agentAddress(at, operator.RPCAddr)
+	addr, from, err := e.agentAddress(home, operator.RPCAddr)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (e *env) connect() (*session, error) {
 		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", safeText(reason), pause))
 	}
 	isNearby := isLocalAddress(addr)
-	isOwn := isNearby && e.rpcAddr == "" && !at.HasClientAlone()
+	isOwn := isNearby && e.rpcAddr == "" && !home.HasClientAlone()
 	s := &session{
 		Client: agent, operator: operator, addr: shown, timeout: e.timeout, isNearby: isNearby, isLocalAgent: isOwn,
 	}
@@ -99,7 +99,7 @@ func (e *env) connectWithSocket() (*session, error) {
 	}
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):
-		if at, unnamed := e.home(); unnamed == nil && at.HasNodeAlone() {
+		if home, unnamed := e.home(); unnamed == nil && home.HasNodeAlone() {
 			err = &homedir.Problem{
 				Err:  fmt.Errorf("the agent of this host does not run; %w", err),
 				Next: "start it: `systemctl start secgossip`, or `secgossip agent`. Root can then call it without a client. If it does not start, run `secgossip doctor`",
@@ -131,18 +131,18 @@ func (e *env) connectToHost(socket string) *session {
 
 // hostSocket returns the path of the Unix socket of the home's agent.
 func (e *env) hostSocket() string {
-	at, err := e.home()
+	home, err := e.home()
 	if err != nil {
-		at = homedir.InstalledHome
+		home = homedir.InstalledHome
 	}
 	if e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == "" {
-		if _, err := os.Stat(string(at)); errors.Is(err, fs.ErrNotExist) {
-			at = homedir.InstalledHome // this user has no home of their own
+		if _, err := os.Stat(string(home)); errors.Is(err, fs.ErrNotExist) {
+			home = homedir.InstalledHome // this user has no home of their own
 		}
 	}
-	dir, err := settings.StateDirOf(at)
+	dir, err := settings.StateDirOf(home)
 	if err != nil {
-		dir = at.StateDir("") // the settings are unreadable or invalid, so try the default
+		dir = home.StateDir("") // the settings are unreadable or invalid, so try the default
 	}
 	return dir.Socket()
 }
@@ -225,7 +225,7 @@ func (s *session) explainCallError(err error) error {
 	}
 	addr := s.agentLabel()
 	var transport *url.Error
-	var broken *net.OpError // error of an open stream
+	var opErr *net.OpError // error of an open stream
 	switch {
 	case isRefusedHandshake(err):
 		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w",
@@ -265,7 +265,7 @@ func (s *session) explainCallError(err error) error {
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, addr, s.timeout)
-	case errors.As(err, &transport), errors.As(err, &broken), errors.Is(err, rpc.ErrConnectionLost),
+	case errors.As(err, &transport), errors.As(err, &opErr), errors.Is(err, rpc.ErrConnectionLost),
 		answer.Code() == connect.CodeUnavailable:
 		err = fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err))
 	default:

@@ -100,11 +100,11 @@ func (e *env) listMemberNames(statuses ...string) (names []string) {
 
 // listClientNames returns the clients that `pki list` shows.
 func (e *env) listClientNames() (names []string) {
-	at, dir, err := e.homeWithStateDir()
+	home, dir, err := e.homeWithStateDir()
 	if err != nil {
 		return nil
 	}
-	tokens, err := at.IssuedTokens(dir, time.Now())
+	tokens, err := home.IssuedTokens(dir, time.Now())
 	if err != nil {
 		return nil
 	}

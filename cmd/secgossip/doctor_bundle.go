@@ -12,17 +12,17 @@ import (
 
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
-	at := homedir.Home(view.Home)
+	home := homedir.Home(view.Home)
 	b := &doctor.Bundle{
 		CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view,
 	}
-	b.AddHome(at)
+	b.AddHome(home)
 	if view.Agent == "running" {
-		if err := e.addAgentToBundle(ctx, at, b); err != nil {
+		if err := e.addAgentToBundle(ctx, home, b); err != nil {
 			e.warn("cannot add the agent's data to the bundle: " + err.Error())
 		}
 	}
-	if at == homedir.InstalledHome {
+	if home == homedir.InstalledHome {
 		b.AddLog(readJournal(ctx))
 	}
 	text, err := b.Encode()
@@ -37,8 +37,8 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 }
 
 // addAgentToBundle adds the agent's statistics and member list to the bundle, without tags.
-func (e *env) addAgentToBundle(ctx context.Context, at homedir.Home, b *doctor.Bundle) error {
-	s, err := e.connectToExamine(at)
+func (e *env) addAgentToBundle(ctx context.Context, home homedir.Home, b *doctor.Bundle) error {
+	s, err := e.connectToExamine(home)
 	if err != nil {
 		return err
 	}

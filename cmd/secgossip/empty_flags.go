@@ -54,7 +54,7 @@ func parseTagFilter(text string) (name, expression string, err error) {
 
 // isEmptyFlag reports whether a string flag is empty, or whether a list flag is empty or has a blank entry.
 func isEmptyFlag(flag *pflag.Flag) bool {
-	if list, is := flag.Value.(pflag.SliceValue); is {
+	if list, ok := flag.Value.(pflag.SliceValue); ok {
 		entries := list.GetSlice()
 		return len(entries) == 0 ||
 			slices.ContainsFunc(entries, func(entry string) bool { return len(scalar.SplitWords(entry)) == 0 })

@@ -35,37 +35,39 @@ func newEnrollCmd(e *env) *cobra.Command {
 		Example: "  secgossip enroll",
 		Args: withArgsHint(usageArgs(cobra.NoArgs), "sgi_",
 			"other users can see arguments, so run the command without the invitation, and then paste it"),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
 			if flags.first, err = flags.agent.firstSettings(); err != nil {
 				return err
 			}
-			if err := flags.agent.checkStartable(at); err != nil {
+			if err := flags.agent.checkStartable(home); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			input, err := e.readEnrollInput(ctx, at)
+			input, err := e.readEnrollInput(ctx, home)
 			if err != nil {
 				return err
 			}
 			if input.packed != nil {
-				return e.installPacked(ctx, at, input.packed, &flags)
+				return e.installPacked(ctx, home, input.packed, &flags)
 			}
-			who, err := e.enrollHome(ctx, at, input.invitation, flags.first, flags.node)
+			identity, err := e.enrollHome(ctx, home, input.invitation, flags.first, flags.node)
 			if err != nil {
 				return err
 			}
-			if who.Kind == pki.KindClient {
-				e.addKeepersToNewClient(ctx, at, false)
-				return e.printEnrolledClient(at, who.Name, who.Cluster)
+			if identity.Kind == pki.KindClient {
+				e.addKeepersToNewClient(ctx, home, false)
+				return e.printEnrolledClient(home, identity.Name, identity.Cluster)
 			}
-			e.recordChange("node %s was enrolled in %s", who.Name, at)
+			e.recordChange("node %s was enrolled in %s", identity.Name, home)
 			if err := flags.agent.prepareAndStartService(cmd.Context()); err != nil {
 				return err
 			}
-			return e.printResult(map[string]string{"node": string(who.Name), "home": string(at)}, func(w io.Writer) {
-				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, flags.agent.startText(at))
-			})
+			return e.printResult(map[string]string{"node": string(identity.Name), "home": string(home)},
+				func(w io.Writer) {
+					fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s",
+						identity.Name, home, flags.agent.startText(home))
+				})
 		}),
 	}
 	cmd.Flags().StringVar(&flags.node, "node", "",
@@ -75,11 +77,11 @@ func newEnrollCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) printEnrolledClient(at homedir.Home, name, cluster pki.Name) error {
-	e.recordChange("client %s was enrolled in %s", name, at)
-	return e.printResult(map[string]string{"client": string(name), "home": string(at)}, func(w io.Writer) {
+func (e *env) printEnrolledClient(home homedir.Home, name, cluster pki.Name) error {
+	e.recordChange("client %s was enrolled in %s", name, home)
+	return e.printResult(map[string]string{"client": string(name), "home": string(home)}, func(w io.Writer) {
 		fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  secgossip --home %s members\n",
-			name, cluster, shell.Quote(string(at)))
+			name, cluster, shell.Quote(string(home)))
 	})
 }
 
@@ -90,10 +92,10 @@ type enrollInput struct {
 }
 
 // readEnrollInput reads stdin. It returns an error if the input is an invitation that the home cannot use.
-func (e *env) readEnrollInput(ctx context.Context, at homedir.Home) (enrollInput, error) {
-	occupied := at.CheckEnroll()
+func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInput, error) {
+	occupied := home.CheckEnroll()
 	// A pipe may bring a new identity for a member. In all other cases, fail before the prompt.
-	if _, isTyped := terminalOf(e.stdin); occupied != nil && (isTyped || at.IsEmpty() || at.HasClientAlone()) {
+	if _, isTyped := terminalOf(e.stdin); occupied != nil && (isTyped || home.IsEmpty() || home.HasClientAlone()) {
 		return enrollInput{}, occupied
 	}
 	input, err := readUntilCanceled(ctx, e.readInvitationOrPacked)
@@ -108,24 +110,24 @@ func (e *env) readEnrollInput(ctx context.Context, at homedir.Home) (enrollInput
 			Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper",
 		}
 	}
-	return input, at.CheckInvitation(input.invitation)
+	return input, home.CheckInvitation(input.invitation)
 }
 
 // enrollHome requests a certificate from the keeper of an invitation, and creates the home. It returns the new
 // identity.
-func (e *env) enrollHome(ctx context.Context, at homedir.Home, invitation enroll.Invitation,
+func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enroll.Invitation,
 	first settings.InitialConfig, node string,
-) (who pki.Identity, err error) {
-	clientAlone := at.HasNodeAlone()
+) (identity pki.Identity, err error) {
+	clientAlone := home.HasNodeAlone()
 	name, err := chooseNodeName(invitation, node)
 	if err != nil {
-		return who, err
+		return identity, err
 	}
 	onRetry := func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) }
-	_, err = at.Redeem(ctx, invitation, name, onRetry,
+	_, err = home.Redeem(ctx, invitation, name, onRetry,
 		func(got *enroll.Admission, admitted *homedir.IssuedIdentity) (err error) {
-			who = got.Identity
-			if who.Kind == pki.KindClient {
+			identity = got.Identity
+			if identity.Kind == pki.KindClient {
 				admitted.RPCAddr = e.clientRPC()
 				if clientAlone {
 					return nil // the new client calls the local agent
@@ -139,10 +141,10 @@ func (e *env) enrollHome(ctx context.Context, at homedir.Home, invitation enroll
 				return nil
 			}
 			first.RetryJoin, first.Profile = got.Join, got.Profile
-			admitted.Config, err = first.MarshalFor(at)
+			admitted.Config, err = first.MarshalFor(home)
 			return err
 		})
-	return who, err
+	return identity, err
 }
 
 // chooseNodeName returns the node name that this host requests. The name is empty if the invitation contains a name.

@@ -37,7 +37,7 @@ func readPacked(text []byte, from io.Reader) (*homedir.Packed, error) {
 }
 
 // installPacked stores the identity from `pki issue --out -`, starts or restarts the agent, and prints the result.
-func (e *env) installPacked(ctx context.Context, at homedir.Home, p *homedir.Packed, flags *enrollFlags) (err error) {
+func (e *env) installPacked(ctx context.Context, home homedir.Home, p *homedir.Packed, flags *enrollFlags) (err error) {
 	defer p.Wipe()
 	order := homedir.InstallOptions{RPCAddr: e.rpcAddr}
 	if flags.node != "" {
@@ -45,29 +45,29 @@ func (e *env) installPacked(ctx context.Context, at homedir.Home, p *homedir.Pac
 			return err
 		}
 	}
-	if order.KeeperOptions, err = settings.KeeperOrderOf(at); err != nil {
+	if order.KeeperOptions, err = settings.KeeperOrderOf(home); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	if flags.unlock.Set() {
 		order.Unlock = flags.unlock
 	}
-	first := e.settingsOfPacked(at, p, flags)
-	if order.Config, err = first.MarshalFor(at); err != nil {
+	first := e.settingsOfPacked(home, p, flags)
+	if order.Config, err = first.MarshalFor(home); err != nil {
 		return fmt.Errorf("the settings in the input are %w: %w", keyring.ErrDamaged, err)
 	}
-	got, err := at.Install(ctx, p, order, time.Now())
+	got, err := home.Install(ctx, p, order, time.Now())
 	if err != nil {
 		return err
 	}
 	if !p.HasNode() {
-		return e.printEnrolledClient(at, got.Name, got.Cluster)
+		return e.printEnrolledClient(home, got.Name, got.Cluster)
 	}
-	e.recordChange("node %s was enrolled in %s", got.Name, at)
-	agentText, err := flags.agent.startOrRestart(context.WithoutCancel(ctx), at, got.HasReplaced)
+	e.recordChange("node %s was enrolled in %s", got.Name, home)
+	agentText, err := flags.agent.startOrRestart(context.WithoutCancel(ctx), home, got.HasReplaced)
 	if err != nil {
 		return err
 	}
-	return e.printResult(map[string]string{"node": string(got.Name), "home": string(at)},
+	return e.printResult(map[string]string{"node": string(got.Name), "home": string(home)},
 		e.withHints(func(w io.Writer) {
 			title := string(got.Name)
 			if p.IsKeeper() {
@@ -76,39 +76,39 @@ func (e *env) installPacked(ctx context.Context, at homedir.Home, p *homedir.Pac
 			if got.HasReplaced {
 				fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
 			} else {
-				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, at, agentText)
+				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, home, agentText)
 			}
-			if !got.HasReplaced && !settings.HasJoinTargets(at) {
+			if !got.HasReplaced && !settings.HasJoinTargets(home) {
 				fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
 			}
 			if p.IsKeeper() {
-				describeKeeperAccess(w, at, got)
+				describeKeeperAccess(w, home, got)
 			}
 		}))
 }
 
 // settingsOfPacked returns the settings from the flags, and the settings that p suggests. Flags and the home's
 // files take precedence. A member has joined already, so it needs no addresses and keeps its profile.
-func (e *env) settingsOfPacked(at homedir.Home, p *homedir.Packed, flags *enrollFlags) settings.InitialConfig {
+func (e *env) settingsOfPacked(home homedir.Home, p *homedir.Packed, flags *enrollFlags) settings.InitialConfig {
 	first := flags.first
-	if own, _ := settings.ReadAdvertise(at); len(own) == 0 && len(first.Advertise) == 0 {
+	if own, _ := settings.ReadAdvertise(home); len(own) == 0 && len(first.Advertise) == 0 {
 		first.Advertise = p.Advertise
 	}
-	if at.IsEmpty() {
+	if home.IsEmpty() {
 		first.RetryJoin, first.Profile = p.Join, p.Profile
 	}
 	switch {
 	case p.HasNode() && e.rpcAddr != "":
 		first.RPCAddr = e.rpcAddr
-	case p.IsKeeper() && settings.RPCAddrOf(at) == "":
+	case p.IsKeeper() && settings.RPCAddrOf(home) == "":
 		first.RPCAddr = keeperRPC
 	}
 	return first
 }
 
 // describeKeeperAccess prints how an administrator reaches a new keeper.
-func describeKeeperAccess(w io.Writer, at homedir.Home, got homedir.Installation) {
-	switch listen := settings.RPCListenerOf(at); {
+func describeKeeperAccess(w io.Writer, home homedir.Home, got homedir.Installation) {
+	switch listen := settings.RPCListenerOf(home); {
 	case !listen.IsValid():
 	case listen.Addr().IsLoopback():
 		fmt.Fprintf(w, "Clients on other hosts cannot call it, because rpc-addr is %s.\n", listen)
@@ -117,9 +117,9 @@ func describeKeeperAccess(w io.Writer, at homedir.Home, got homedir.Installation
 	}
 	if got.HasNewClient {
 		fmt.Fprintf(w, "Commands on this host use the new client %s.\n", got.Name)
-	} else if !at.HasAdminClient(time.Now()) {
+	} else if !home.HasAdminClient(time.Now()) {
 		fmt.Fprintf(w, "This host has no valid client with the grant admin. To invite and evict here, create one, "+
 			"and name it by --home:\n  secgossip --home %s pki issue client %s-admin --grant admin --out %[2]s-admin\n",
-			shell.Quote(string(at)), got.Name)
+			shell.Quote(string(home)), got.Name)
 	}
 }

@@ -223,7 +223,7 @@ func explainUncertainDelivery(event client.Event, err error) error {
 
 // readPayload returns the payload argument. If the argument is "-", it reads stdin, and returns a usage error if
 // the input exceeds the given limit in bytes.
-func (e *env) readPayload(args []string, most int64) ([]byte, error) {
+func (e *env) readPayload(args []string, limit int64) ([]byte, error) {
 	if len(args) == 0 {
 		return nil, nil
 	}
@@ -231,9 +231,9 @@ func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 		return []byte(args[0]), nil
 	}
 	// Read one extra byte, so that a longer payload is refused instead of truncated.
-	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))
-	if int64(len(payload)) > most {
-		return nil, fmt.Errorf("%w: the payload on stdin exceeds the limit of %d bytes", errUsage, most)
+	payload, err := io.ReadAll(io.LimitReader(e.stdin, limit+1))
+	if int64(len(payload)) > limit {
+		return nil, fmt.Errorf("%w: the payload on stdin exceeds the limit of %d bytes", errUsage, limit)
 	}
 	return payload, err
 }

@@ -218,17 +218,17 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 func enrollmentRows(all []enrollmentView) [][]string {
 	latest := make(map[[2]string]time.Time)
 	for _, enrollment := range all {
-		if who := [2]string{enrollment.Kind, enrollment.Name}; enrollment.StartTime.After(latest[who]) {
-			latest[who] = enrollment.StartTime
+		if key := [2]string{enrollment.Kind, enrollment.Name}; enrollment.StartTime.After(latest[key]) {
+			latest[key] = enrollment.StartTime
 		}
 	}
 	rows := [][]string{{"KIND", "NAME", "SINCE", "INVITED BY", "RIGHTS"}}
 	for _, enrollment := range all {
-		who := [2]string{enrollment.Kind, enrollment.Name}
-		if since, ok := latest[who]; !ok || !enrollment.StartTime.Equal(since) {
+		key := [2]string{enrollment.Kind, enrollment.Name}
+		if since, ok := latest[key]; !ok || !enrollment.StartTime.Equal(since) {
 			continue
 		}
-		delete(latest, who)
+		delete(latest, key)
 		rows = append(rows, []string{
 			enrollment.Kind, safeText(enrollment.Name), formatDate(enrollment.StartTime),
 			safeText(enrollment.Inviter), safeText(strings.Join(enrollment.Grants, ",")),

@@ -37,11 +37,11 @@ func (s *session) checkNodeName(ctx context.Context, view *revokedView, name str
 
 // checkIssuedClient marks the view if this host has an issuing key, but did not issue the revoked client or token.
 func (e *env) checkIssuedClient(view *revokedView, name string) {
-	at, dir, err := e.homeWithStateDir()
-	if err != nil || !at.HasIssuer() {
+	home, dir, err := e.homeWithStateDir()
+	if err != nil || !home.HasIssuer() {
 		return
 	}
-	tokens, err := at.IssuedTokens(dir, time.Now())
+	tokens, err := home.IssuedTokens(dir, time.Now())
 	if err == nil && !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) }) {
 		view.markUnknown("%s is not in `secgossip pki list`, "+
 			"which lacks clients of other keepers and of earlier versions", name)

@@ -46,18 +46,18 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 	}
 	latest := ""
 	for ; ctx.Err() == nil; retry.Sleep(ctx, shortPollDelay) {
-		now := w.latestView()
-		hosts, problems := failingHosts(now.Health)
+		view := w.latestView()
+		hosts, problems := failingHosts(view.Health)
 		if problems == latest {
 			continue
 		}
-		runs, err := w.session.failingRuns(ctx, now, hosts)
+		runs, err := w.session.failingRuns(ctx, view, hosts)
 		if err != nil {
 			retry.Sleep(ctx, statusPollInterval)
 			continue // askStatus reports an unreachable agent
 		}
 		latest = problems
-		w.updateView(func(now *clusterView) { now.failedRuns = runs })
+		w.updateView(func(view *clusterView) { view.failedRuns = runs })
 	}
 }
 
@@ -81,7 +81,7 @@ func failingHosts(h healthView) (hosts []string, problems string) {
 
 // failingRuns fetches the failed runs of hosts. It asks the agent directly for the agent's own host, and sends a
 // query to the other hosts. It omits the query if the session has no client or a member is too old.
-func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []string) ([]failingRun, error) {
+func (s *session) failingRuns(ctx context.Context, view clusterView, hosts []string) ([]failingRun, error) {
 	req := &secgossipv1.ListRunsRequest{Failing: true, Limit: maxFailedRunsPerHost}
 	var all []failingRun
 	add := func(node string, runs []*secgossipv1.Run) {
@@ -89,15 +89,15 @@ func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []stri
 			all = append(all, viewOfFailedRun(node, viewOfRun(run)))
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == now.Health.Node })
+	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == view.Health.Node })
 	if len(others) < len(hosts) {
 		answer, err := s.ListRuns(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		add(now.Health.Node, answer.GetRuns())
+		add(view.Health.Node, answer.GetRuns())
 	}
-	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, now.memberViews()) == nil {
+	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, view.memberViews()) == nil {
 		if _, err := s.queryHandlerRuns(ctx, others, req, add); err != nil {
 			return nil, err
 		}
@@ -155,8 +155,8 @@ func (s *session) runsOfHost(
 		return nil, err
 	}
 	answered := false
-	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, theirs []*secgossipv1.Run) {
-		runs, answered = theirs, true
+	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, hostRuns []*secgossipv1.Run) {
+		runs, answered = hostRuns, true
 	})
 	if err == nil && !answered {
 		err = silentNodesError([]string{host}, "`secgossip members` shows whether it is alive")

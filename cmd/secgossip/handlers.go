@@ -265,12 +265,12 @@ func (v runView) resultText() string {
 
 // showRun prints a summary line for a run, followed by its output.
 func showRun(w io.Writer, v runView) {
-	who := fmt.Sprintf("handler %d", v.Handler)
+	label := fmt.Sprintf("handler %d", v.Handler)
 	if v.Handler == removedHandler {
-		who = "removed handler"
+		label = "removed handler"
 	}
 	fmt.Fprintf(w, "%s  %s  %s  %s",
-		v.Begin.UTC().Format(time.RFC3339), who, safeText(v.eventText()), safeText(v.resultText()))
+		v.Begin.UTC().Format(time.RFC3339), label, safeText(v.eventText()), safeText(v.resultText()))
 	if v.DurationMS > 0 { // 0 if the end time is unknown
 		fmt.Fprintf(w, "  %.0f ms", v.DurationMS)
 	}
@@ -299,15 +299,15 @@ func shortenText(text string) string {
 }
 
 // showOutput prints the untrusted output of a handler, indented and escaped.
-func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
+func showOutput(w io.Writer, label string, output []byte, omitted uint64) {
 	if len(output) == 0 {
 		return
 	}
 	if omitted > 0 {
-		what = fmt.Sprintf("%s, %d bytes omitted in the middle", what, omitted)
+		label = fmt.Sprintf("%s, %d bytes omitted in the middle", label, omitted)
 	}
 	fmt.Fprintf(w, "  %s:\n    %s\n",
-		what, strings.ReplaceAll(outputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
+		label, strings.ReplaceAll(outputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
 }
 
 // outputText escapes each line of a handler's output for a terminal. It replaces tabs with spaces, so that

@@ -19,13 +19,13 @@ func (e *env) ownSocket() string {
 	if e.rpcAddr != "" || os.Getenv(serfAddrVariable) != "" || e.timeout <= 0 { // connect reports a wrong timeout
 		return ""
 	}
-	at, err := e.home()
+	home, err := e.home()
 	// Another address on this host may belong to a second agent, or to a tunnel.
-	if err != nil || at.HasClientAlone() || cmp.Or(at.ClientRPCAddr(), defaultRPC) != defaultRPC {
+	if err != nil || home.HasClientAlone() || cmp.Or(home.ClientRPCAddr(), defaultRPC) != defaultRPC {
 		return ""
 	}
 	// Only the agent of this home listens in the home. If it answers there, the settings need not be read.
-	if socket := at.DefaultStateDir().Socket(); client.CheckSocket(socket) == nil {
+	if socket := home.DefaultStateDir().Socket(); client.CheckSocket(socket) == nil {
 		return socket
 	}
 	if socket := e.hostSocket(); client.CheckSocket(socket) == nil {

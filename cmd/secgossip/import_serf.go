@@ -29,34 +29,34 @@ type remarkView struct {
 
 func newImportSerfCmd(e *env) *cobra.Command {
 	var out string
-	var beside bool
+	var besideSerf bool
 	cmd := &cobra.Command{
 		Use:     "import-serf FILE|FOLDER...",
 		Short:   "Translate the settings of a Serf agent",
 		Example: "  secgossip import-serf /etc/serf",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
-		RunE:    func(_ *cobra.Command, args []string) error { return e.importSerf(args, out, beside) },
+		RunE:    func(_ *cobra.Command, args []string) error { return e.importSerf(args, out, besideSerf) },
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, - for stdout (default config.d/serf.yaml in the home)")
-	cmd.Flags().BoolVar(&beside, "beside", false,
+	cmd.Flags().BoolVar(&besideSerf, "beside", false,
 		"run next to Serf, which keeps its ports, join addresses and event handlers")
 	return cmd
 }
 
-func (e *env) importSerf(paths []string, out string, beside bool) error {
-	at, err := e.home()
+func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
+	home, err := e.home()
 	if err != nil {
 		return err
 	}
-	node := nodeOf(at)
-	theirs, err := config.Read(paths, settings.ReadUnchecked)
+	node := nodeOf(home)
+	serfConfig, err := config.Read(paths, settings.ReadUnchecked)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	ours, err := settings.FromSerf(theirs,
-		config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: beside})
+	translated, err := settings.FromSerf(serfConfig,
+		config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: besideSerf})
 	if err == nil {
-		_, err = ours.Values.Parse()
+		_, err = translated.Values.Parse()
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
@@ -65,24 +65,24 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	// escaping keeps each comment on one line
 	comment := func(text string) string { return "# " + safeText(text) + "\n" }
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
-	for _, remark := range ours.Remarks {
+	for _, remark := range translated.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
 		text += comment(remark.Setting + ": " + remark.NextStep)
 	}
-	text += string(ours.Text)
+	text += string(translated.Text)
 	if out == "-" {
 		_, err := io.WriteString(e.stdout, text)
 		return err
 	}
 	if out == "" {
-		view.File = filepath.Join(at.ConfigDir(), "serf.yaml")
+		view.File = filepath.Join(home.ConfigDir(), "serf.yaml")
 		if node == "" {
 			return &homedir.Problem{
-				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, at),
+				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, home),
 				Next: "first run `secgossip init --cluster NAME --node NAME` or `secgossip enroll`, or write to a file with --out",
 			}
 		}
-		if err := os.MkdirAll(at.ConfigDir(), 0o755); err != nil {
+		if err := os.MkdirAll(home.ConfigDir(), 0o755); err != nil {
 			return err
 		}
 	}

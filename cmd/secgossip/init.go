@@ -23,7 +23,7 @@ func newInitCmd(e *env) *cobra.Command {
 		Short:   "Create a cluster with this host as its first keeper",
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
 			req := homedir.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
 			if req.Cluster, err = parseName("--cluster", cluster); err != nil {
 				return err
@@ -41,13 +41,13 @@ func newInitCmd(e *env) *cobra.Command {
 			if isLocalAddress(e.rpcAddr) {
 				first.RPCAddr = e.rpcAddr
 			}
-			if e.rpcAddr == "" && settings.RPCAddrOf(at) != "" {
+			if e.rpcAddr == "" && settings.RPCAddrOf(home) != "" {
 				req.RPCAddr = "" // the operator's client follows the settings
 			}
-			if req.Config, err = first.MarshalFor(at); err != nil {
+			if req.Config, err = first.MarshalFor(home); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
-			if err := cmp.Or(passphrase.checkFlags(at), at.CheckNew(), agent.checkStartable(at)); err != nil {
+			if err := cmp.Or(passphrase.checkFlags(home), home.CheckNew(), agent.checkStartable(home)); err != nil {
 				return err // fail before the passphrase prompt
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -57,17 +57,17 @@ func newInitCmd(e *env) *cobra.Command {
 				return err
 			}
 			defer clear(req.Passphrase)
-			if err := at.Init(ctx, req, time.Now()); err != nil {
+			if err := home.Init(ctx, req, time.Now()); err != nil {
 				return err
 			}
-			e.recordChange("cluster %s was made in %s", cluster, at)
+			e.recordChange("cluster %s was made in %s", cluster, home)
 			if err := agent.prepareAndStartService(cmd.Context()); err != nil {
 				return err
 			}
-			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)},
+			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(home)},
 				e.withHints(func(w io.Writer) {
 					fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n",
-						cluster, node, at)
+						cluster, node, home)
 					if passphrase.fileToCreate != "" {
 						fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n",
 							safeText(passphrase.fileToCreate))
@@ -78,7 +78,7 @@ func newInitCmd(e *env) *cobra.Command {
 					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
 						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
 					}
-					fmt.Fprintln(w, agent.startText(at))
+					fmt.Fprintln(w, agent.startText(home))
 					fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
 					fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
 				}))
@@ -96,13 +96,13 @@ func newInitCmd(e *env) *cobra.Command {
 }
 
 // parseName parses the name in a flag or an argument, and returns a usage error if it is invalid.
-func parseName(what, text string) (pki.Name, error) {
+func parseName(label, text string) (pki.Name, error) {
 	if text == "" {
-		return "", fmt.Errorf("%w: %s is missing", errUsage, what)
+		return "", fmt.Errorf("%w: %s is missing", errUsage, label)
 	}
 	name, err := pki.ParseName(text)
 	if err != nil {
-		return "", fmt.Errorf("%w: %s: %w", errUsage, what, err)
+		return "", fmt.Errorf("%w: %s: %w", errUsage, label, err)
 	}
 	return name, nil
 }

@@ -153,8 +153,8 @@ func (e *env) printInvitations(
 				fmt.Fprintln(w, view.Name, view.Invitation)
 			}
 		}
-		if at := firstIfAllPrivate(views[0].addresses); at.IsValid() {
-			fmt.Fprintf(e.stderr, "The invitation points to %s, which other networks cannot reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", at)
+		if addr := firstIfAllPrivate(views[0].addresses); addr.IsValid() {
+			fmt.Fprintf(e.stderr, "The invitation points to %s, which other networks cannot reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", addr)
 		}
 		e.printInvitationUsage(views[0])
 	}), refused.asError())
@@ -246,13 +246,13 @@ type refusal struct {
 
 func (r *refusals) add(err error, names ...pki.Name) {
 	reason := rpc.ErrorText(err)
-	at := slices.IndexFunc(*r, func(entry refusal) bool { return entry.reason == reason })
-	if at < 0 {
-		at = len(*r)
+	index := slices.IndexFunc(*r, func(entry refusal) bool { return entry.reason == reason })
+	if index < 0 {
+		index = len(*r)
 		*r = append(*r, refusal{reason: reason, hint: hintOf(err)})
 	}
 	for _, name := range names {
-		(*r)[at].names = append((*r)[at].names, string(name))
+		(*r)[index].names = append((*r)[index].names, string(name))
 	}
 }
 
@@ -268,11 +268,11 @@ func (r refusals) asError() error {
 // parseEndpoints parses the addresses that a keeper returned for an invitation.
 func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 	for _, text := range texts {
-		at, err := netip.ParseAddrPort(text)
+		addr, err := netip.ParseAddrPort(text)
 		if err != nil {
 			return nil, fmt.Errorf("the agent reported an invalid address for itself: %w", err)
 		}
-		all = append(all, at)
+		all = append(all, addr)
 	}
 	if len(all) == 0 {
 		return nil, errors.New("the agent reported no address for itself")

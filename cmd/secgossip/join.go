@@ -44,11 +44,11 @@ func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) e
 	view := joinView{ContactedCount: answer.GetContacted(), Failures: []joinFailureView{}}
 	for _, f := range answer.GetFailures() {
 		view.Failures = append(view.Failures, joinFailureView{Address: f.GetAddress(), Reason: f.GetReason()})
-		about := f.GetReason()
-		if !strings.Contains(about, f.GetAddress()) {
-			about = f.GetAddress() + ": " + about
+		reason := f.GetReason()
+		if !strings.Contains(reason, f.GetAddress()) {
+			reason = f.GetAddress() + ": " + reason
 		}
-		fmt.Fprintln(e.stderr, safeText(about))
+		fmt.Fprintln(e.stderr, safeText(reason))
 	}
 	if view.ContactedCount == 0 {
 		return fmt.Errorf("no member answered at any of %d addresses", len(addresses))

@@ -78,8 +78,8 @@ func singleValue(field protoreflect.FieldDescriptor, value protoreflect.Value) a
 	if field.Message() == nil {
 		return value.Interface()
 	}
-	if at, ok := value.Message().Interface().(*timestamppb.Timestamp); ok {
-		return at.AsTime()
+	if timestamp, ok := value.Message().Interface().(*timestamppb.Timestamp); ok {
+		return timestamp.AsTime()
 	}
 	return record{view: struct{}{}, message: value.Message()}
 }

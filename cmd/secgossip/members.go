@@ -140,8 +140,8 @@ func (f *memberFilter) compileFilter() error {
 
 // wholeMatch compiles an expression in the same way as the agent. It returns a usage error if the expression
 // is invalid.
-func wholeMatch(what, expression string) (*regexp.Regexp, error) {
-	compiled, err := rpcauth.WholeMatch(what, expression)
+func wholeMatch(label, expression string) (*regexp.Regexp, error) {
+	compiled, err := rpcauth.WholeMatch(label, expression)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}

@@ -112,11 +112,11 @@ func (s *session) queryOutcomes(
 		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion(ids), Timeout: min(s.timeout, outcomeTimeout),
 	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
-			said, err := outcome.DecodeAnswer(r.Payload, len(ids))
+			answer, err := outcome.DecodeAnswer(r.Payload, len(ids))
 			if r.Kind != client.Answer || err != nil {
 				return
 			}
-			for i, o := range said {
+			for i, o := range answer {
 				all[i] = append(all[i], hostOutcome{
 					r.Node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount,
 				})
@@ -167,8 +167,8 @@ func checkVersions(minor int, members []memberView) error {
 func membersOlderThan(minor int, members []memberView) []string {
 	return namesWhere(members, func(m memberView) (string, bool) {
 		_, text, _ := strings.Cut(m.Protocol, ".")
-		theirs, err := strconv.Atoi(text)
-		return safeText(m.Name), !m.isGone() && (err != nil || theirs < minor)
+		version, err := strconv.Atoi(text)
+		return safeText(m.Name), !m.isGone() && (err != nil || version < minor)
 	})
 }
 

@@ -21,7 +21,7 @@ type output struct {
 
 // fileOf returns the file of a standard stream, if there is such a file.
 func fileOf(stream any) (*os.File, bool) {
-	if counted, is := stream.(*output); is {
+	if counted, ok := stream.(*output); ok {
 		stream = counted.Writer
 	}
 	file, ok := stream.(*os.File)

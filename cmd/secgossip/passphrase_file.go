@@ -39,9 +39,9 @@ func (n *newPassphraseFlags) addFlags(flags *pflag.FlagSet, fileFlag, usage stri
 // path returns the passphrase file, or "" if the command must ask.
 func (n *newPassphraseFlags) path() string { return cmp.Or(n.fileToCreate, n.file) }
 
-// checkFlags returns a usage error if the flags conflict, or if the new file would be in the home at. The home and
+// checkFlags returns a usage error if the flags conflict, or if the new file would be in the home. The home and
 // its backups hold the keys that the passphrase protects.
-func (n *newPassphraseFlags) checkFlags(at homedir.Home) error {
+func (n *newPassphraseFlags) checkFlags(home homedir.Home) error {
 	switch {
 	case n.fileToCreate == "":
 		return nil
@@ -49,11 +49,11 @@ func (n *newPassphraseFlags) checkFlags(at homedir.Home) error {
 		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", errUsage, n.fileFlag)
 	case n.fileToCreate == "-":
 		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
-	case isInFolder(n.fileToCreate, string(at)):
+	case isInFolder(n.fileToCreate, string(home)):
 		return &homedir.Problem{
 			Err: fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys",
 				errUsage, n.fileToCreate),
-			Next: "name a file outside " + string(at),
+			Next: "name a file outside " + string(home),
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 		Short:   "Issue a node identity for a folder or a pipe",
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
@@ -62,11 +62,11 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			if err := e.checkOut(out); err != nil {
 				return err
 			}
-			seeds, err := settings.ReadAdvertise(at)
+			seeds, err := settings.ReadAdvertise(home)
 			if err != nil {
 				return err
 			}
-			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
 				return err
 			}
 			first := settings.InitialConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}
@@ -77,17 +77,17 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			defer stop()
 			passphrase := e.rootPassphrase(ctx, passphraseFile)
 			issue := func(target homedir.Home) error {
-				return e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
-					return at.IssueNode(ctx, target, order, ask, time.Now())
+				return e.withRoot(ctx, home, rootFile, passphrase, func(ask homedir.Passphrase) error {
+					return home.IssueNode(ctx, target, order, ask, time.Now())
 				})
 			}
-			holder := at.Holder(order.StateDir, order.Name, time.Now())
+			holder := home.Holder(order.StateDir, order.Name, time.Now())
 			if out == toPipe {
 				if holder != "" {
 					e.warn(fmt.Sprintf("node %s exists: %s. If another host gets the new identity, the existing host "+
 						"is locked out", order.Name, safeText(holder)))
 				}
-				return e.pipeNode(ctx, at, args[0], first, issue)
+				return e.pipeNode(ctx, home, args[0], first, issue)
 			}
 			if err := issue(homedir.Home(out)); err != nil {
 				return err
@@ -136,7 +136,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		Short:   "Issue a client identity with the given grants",
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.ClientOrder{
 				Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted,
 			}
@@ -155,16 +155,16 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if err := e.checkOut(out); err != nil {
 				return err
 			}
-			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
 				return err
 			}
-			former := at.ClientIssueTime(order.StateDir, order.Name, time.Now())
+			former := home.ClientIssueTime(order.StateDir, order.Name, time.Now())
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			passphrase := e.rootPassphrase(ctx, passphraseFile)
 			issue := func(target homedir.Home) error {
-				err := e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
-					return at.IssueClient(ctx, target, order, ask, time.Now())
+				err := e.withRoot(ctx, home, rootFile, passphrase, func(ask homedir.Passphrase) error {
+					return home.IssueClient(ctx, target, order, ask, time.Now())
 				})
 				if err == nil {
 					e.addKeepersToNewClient(ctx, target, true)

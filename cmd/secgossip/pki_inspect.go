@@ -57,12 +57,12 @@ func (e *env) warnOfRenewed(path string, content []byte) {
 	if err != nil || name != "node.crt" && name != "node.cred" {
 		return
 	}
-	at := homedir.Home(filepath.Dir(filepath.Dir(path)))
-	dir, err := settings.StateDirOf(at)
+	home := homedir.Home(filepath.Dir(filepath.Dir(path)))
+	dir, err := settings.StateDirOf(home)
 	if err != nil {
 		return
 	}
-	files, err := at.ReadFiles(dir)
+	files, err := home.ReadFiles(dir)
 	if err != nil || bytes.Equal(content, files.Certificate) || bytes.Equal(content, files.Credential) {
 		return
 	}

@@ -53,7 +53,7 @@ func (e *env) writePacked(p *homedir.Packed) error {
 
 // pipeNode calls issue for a temporary home, and writes the result to stdout with the settings that a new host needs.
 // The temporary home is removed first, so that a broken pipe leaves no keys.
-func (e *env) pipeNode(ctx context.Context, at homedir.Home, name string, first settings.InitialConfig,
+func (e *env) pipeNode(ctx context.Context, home homedir.Home, name string, first settings.InitialConfig,
 	issue func(target homedir.Home) error,
 ) error {
 	// Members prefer a new key only if its certificate begins in a later second than the previous certificate.
@@ -65,7 +65,7 @@ func (e *env) pipeNode(ctx context.Context, at homedir.Home, name string, first 
 		return err
 	}
 	defer p.Wipe()
-	p.Advertise, p.Join, p.Profile = first.Advertise, first.RetryJoin, settings.ProfileOf(at)
+	p.Advertise, p.Join, p.Profile = first.Advertise, first.RetryJoin, settings.ProfileOf(home)
 	if live := e.liveAddresses(ctx, name); len(live) > 0 { // these have ports, and work while this host is down
 		p.Join = live
 	}

@@ -41,15 +41,15 @@ func newPKIListCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki list",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, dir, err := e.homeWithStateDir()
+			home, dir, err := e.homeWithStateDir()
 			if err != nil {
 				return err
 			}
-			tokens, err := at.IssuedTokens(dir, time.Now())
+			tokens, err := home.IssuedTokens(dir, time.Now())
 			if err != nil {
 				return err
 			}
-			at.ApplyRenewals(dir, tokens)
+			home.ApplyRenewals(dir, tokens)
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 				if err != nil {
@@ -60,7 +60,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 					return err
 				}
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
-				markRevokedKeys(views, at.InvalidatedKeys(dir, tokens, time.Now()))
+				markRevokedKeys(views, home.InvalidatedKeys(dir, tokens, time.Now()))
 				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) {
 					writeTable(w, identityRows(views))
 				})

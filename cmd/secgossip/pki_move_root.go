@@ -21,14 +21,14 @@ func newMoveRootCmd(e *env) *cobra.Command {
 		Short:   "Move the root key from this host to an encrypted file",
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.BackupOptions{WorkFactor: e.workFactor}
-			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if at.HasRoot() {
+			if home.HasRoot() {
 				if order.Passphrase, err = e.passphrase(ctx, passphraseFile,
 					"Passphrase of the root key: "); err != nil {
 					return err
@@ -38,13 +38,13 @@ func newMoveRootCmd(e *env) *cobra.Command {
 			if passphraseFile == "-" {
 				passphraseFile = ""
 			}
-			if err := at.MoveRoot(args[0], order, passphraseFile, time.Now()); err != nil {
+			if err := home.MoveRoot(args[0], order, passphraseFile, time.Now()); err != nil {
 				return err
 			}
 			e.recordChange("the root was moved to %s", args[0])
 			return e.printResult(map[string]string{"out": args[0]}, func(w io.Writer) {
 				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
-					"Copy that file and its passphrase to two places elsewhere, and delete them here: anyone who has both controls the cluster.\n", args[0], at)
+					"Copy that file and its passphrase to two places elsewhere, and delete them here: anyone who has both controls the cluster.\n", args[0], home)
 			})
 		}),
 	}
@@ -63,16 +63,16 @@ func rootFileFlag(cmd *cobra.Command, file *string) {
 // is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
 // caller must use untilSignal, so that no signal ends the process before the key is removed.
 func (e *env) withRoot(
-	ctx context.Context, at homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error,
+	ctx context.Context, home homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error,
 ) error {
 	if file == "" {
 		return f(ask)
 	}
-	release, err := at.LockRoot(ctx)
+	release, err := home.LockRoot(ctx)
 	if err != nil {
 		return err
 	}
-	if at.HasRoot() {
+	if home.HasRoot() {
 		release()
 		return f(ask)
 	}
@@ -87,7 +87,7 @@ func (e *env) withRoot(
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(homedir.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase},
+	return home.WithRoot(homedir.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase},
 		func() error {
 			return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
 		})

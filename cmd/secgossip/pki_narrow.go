@@ -20,7 +20,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 		Short:   "Issue a replacement token with fewer grants",
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.NarrowTokenOptions{ID: args[0], OnUnlisted: e.warnOfUnlisted}
 			if order.Grants, err = parseGrants(grants); err != nil {
 				return err
@@ -28,12 +28,12 @@ func newNarrowCmd(e *env) *cobra.Command {
 			if err := needOut(out); err != nil {
 				return err
 			}
-			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			token, err := at.NarrowToken(out, order, e.rootPassphrase(ctx, passphraseFile), time.Now())
+			token, err := home.NarrowToken(out, order, e.rootPassphrase(ctx, passphraseFile), time.Now())
 			if err != nil {
 				return err
 			}

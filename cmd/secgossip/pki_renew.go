@@ -18,17 +18,17 @@ func newRenewCmd(e *env) *cobra.Command {
 		Short:   "Renew this keeper's issuing CA until the root CA expires",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
-			unlock, dir, err := keySourceOf(at, unlock)
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			unlock, dir, err := keySourceOf(home, unlock)
 			if err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			var until time.Time
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile),
+			if err := e.withRoot(ctx, home, rootFile, e.rootPassphrase(ctx, passphraseFile),
 				func(ask homedir.Passphrase) (err error) {
-					until, err = at.RenewIssuer(dir, unlock, ask, time.Now())
+					until, err = home.RenewIssuer(dir, unlock, ask, time.Now())
 					return err
 				}); err != nil {
 				return err

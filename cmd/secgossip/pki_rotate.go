@@ -53,18 +53,18 @@ func newRotateRootCmd(e *env) *cobra.Command {
 				return err
 			}
 			defer s.Close()
-			at, err := e.home()
+			home, err := e.home()
 			if err != nil {
 				return err
 			}
-			if err := r.checkPassphraseFlags(at); err != nil {
+			if err := r.checkPassphraseFlags(home); err != nil {
 				return err
 			}
 			file := r.rootFile
 			if r.isStatusOnly {
 				file = ""
 			}
-			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile),
+			err = e.withRoot(ctx, home, file, e.rootPassphrase(ctx, r.passphraseFile),
 				func(ask homedir.Passphrase) error {
 					r.root = ask
 					return r.rotateRootKey(ctx, s)
@@ -90,7 +90,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 
 // checkPassphraseFlags returns a usage error if --create-passphrase-file is invalid or names the old passphrase, which
 // may have leaked.
-func (r *rootRotation) checkPassphraseFlags(at homedir.Home) error {
+func (r *rootRotation) checkPassphraseFlags(home homedir.Home) error {
 	old, oldErr := os.Stat(r.passphraseFile)
 	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
 	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
@@ -99,7 +99,7 @@ func (r *rootRotation) checkPassphraseFlags(at homedir.Home) error {
 			Next: "name a new file",
 		}
 	}
-	return r.newPassphrase.checkFlags(at)
+	return r.newPassphrase.checkFlags(home)
 }
 
 // rootMember is the progress of one member in the JSON output of `pki rotate`.
@@ -131,11 +131,11 @@ type rootView struct {
 }
 
 func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
-	at, dir, err := r.e.homeWithStateDir()
+	home, dir, err := r.e.homeWithStateDir()
 	if err != nil {
 		return err
 	}
-	if r.knownNodes, err = at.KnownNodes(dir, time.Now()); err != nil {
+	if r.knownNodes, err = home.KnownNodes(dir, time.Now()); err != nil {
 		return err
 	}
 	members, err := r.fetchRotationProgress(ctx, s)
@@ -149,19 +149,19 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 	order := homedir.ReplaceRootOptions{
 		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
-			if at.HasNextRoot() || at.IsRootReplacementComplete(trust) && !r.isRepeat {
+			if home.HasNextRoot() || home.IsRootReplacementComplete(trust) && !r.isRepeat {
 				return r.e.passphrase(ctx, r.newPassphrase.path(), "Passphrase of the new root key: ")
 			}
 			return r.e.obtainNewPassphrase(ctx, r.newPassphrase, "Passphrase for the new root key: ")
 		},
 	}
-	if err := errors.Join(at.CheckSuccession(order), r.checkSkippedNodes(members)); err != nil {
+	if err := errors.Join(home.CheckSuccession(order), r.checkSkippedNodes(members)); err != nil {
 		return err
 	}
 	if r.isDryRun {
 		return r.printRotation(trust, members, nil)
 	}
-	next, err := at.ReplaceRoot(order, time.Now())
+	next, err := home.ReplaceRoot(order, time.Now())
 	if err != nil {
 		return err
 	}
@@ -294,17 +294,17 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.operator.Trust.NewestRoot() },
 		Replied: func(reply client.Reply) {
 			isReached[reply.Node] = true
-			said, err := succession.ParseState(reply.Payload)
+			state, err := succession.ParseState(reply.Payload)
 			i := slices.IndexFunc(members, func(m rootMember) bool { return m.Node == reply.Node })
 			if reply.Kind != client.Answer || err != nil || i < 0 {
 				return
 			}
-			members[i].report, members[i].Problem, members[i].State = &said, said.Problem, stateTrustsOldRoot
+			members[i].report, members[i].Problem, members[i].State = &state, state.Problem, stateTrustsOldRoot
 			switch {
-			case said.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
-			case !said.IsReady:
+			case state.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
+			case !state.IsReady:
 				members[i].State = stateTrustsBothRoots
-			case said.IsReplaced:
+			case state.IsReplaced:
 				members[i].State = rootReplaced
 			default:
 				members[i].State = rootReady

@@ -79,16 +79,16 @@ func (p *progress) hasState(node, state string) bool {
 	return slices.ContainsFunc(p.nodes, func(n nodeProgress) bool { return n.name == node && n.state == state })
 }
 
-func (p *progress) set(now nodeProgress) {
+func (p *progress) set(current nodeProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, n := range p.nodes {
-		if n.name == now.name {
-			p.nodes[i] = now
+		if n.name == current.name {
+			p.nodes[i] = current
 			return
 		}
 	}
-	p.nodes = append(p.nodes, now)
+	p.nodes = append(p.nodes, current)
 }
 
 // rows returns the final table, with the state of each node and the seconds it took to reach that state.

@@ -40,8 +40,8 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	last := begin
 	missing, err := e.askWithWarnings(ctx,
 		&rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
-			Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
-				view.Members, view.AliveCount = about.GetMembers(), about.GetAlive()
+			Began: func(_ string, prepared *secgossipv1.PrepareQueryResponse) {
+				view.Members, view.AliveCount = prepared.GetMembers(), prepared.GetAlive()
 				e.printText("Total members: %d, live members: %d", view.Members, view.AliveCount)
 				e.printText("Starting reachability test...")
 			},

@@ -21,14 +21,14 @@ func unlockFlags(cmd *cobra.Command, unlock *homedir.Unlock) {
 
 // unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
 // of the home.
-func unlockOf(at homedir.Home, flags homedir.Unlock) (homedir.Unlock, error) {
+func unlockOf(home homedir.Home, flags homedir.Unlock) (homedir.Unlock, error) {
 	if err := flags.Check(); err != nil {
 		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
 	}
 	if flags.Set() {
 		return flags, nil
 	}
-	unlock, err := settings.UnlockOf(at)
+	unlock, err := settings.UnlockOf(home)
 	if err != nil {
 		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
 	}
@@ -44,15 +44,15 @@ func newResealCmd(e *env) *cobra.Command {
 		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
-			if err := passphrase.checkFlags(at); err != nil {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			if err := passphrase.checkFlags(home); err != nil {
 				return err
 			}
 			to.PassphraseFile = passphrase.path()
 			if err := to.Check(); err != nil || machine == to.Set() {
 				return fmt.Errorf("%w: name one of --to-machine, --to-passphrase-file and --to-identity-file", errUsage)
 			}
-			unlock, dir, err := keySourceOf(at, from)
+			unlock, dir, err := keySourceOf(home, from)
 			if err != nil {
 				return err
 			}
@@ -61,13 +61,13 @@ func newResealCmd(e *env) *cobra.Command {
 			if err := e.createPassphraseFile(passphrase.fileToCreate); err != nil {
 				return err
 			}
-			with, err := at.Reseal(dir, unlock, to)
+			with, err := home.Reseal(dir, unlock, to)
 			if err != nil {
 				return err
 			}
-			e.recordChange("the files of %s/node were sealed with the %s", at, with)
-			return e.printResult(map[string]string{"home": string(at), "sealed_with": with}, func(w io.Writer) {
-				fmt.Fprintf(w, "The files of %s/node are sealed with the %s now. ", at, with)
+			e.recordChange("the files of %s/node were sealed with the %s", home, with)
+			return e.printResult(map[string]string{"home": string(home), "sealed_with": with}, func(w io.Writer) {
+				fmt.Fprintf(w, "The files of %s/node are sealed with the %s now. ", home, with)
 				describeUnlock(w, to)
 			})
 		}),

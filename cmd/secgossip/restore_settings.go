@@ -23,13 +23,13 @@ type restoredSettings struct {
 	err                   error // set if the settings cannot be read
 }
 
-func readRestoredSettings(at homedir.Home) restoredSettings {
-	inFiles, err := settings.NewFiles(at, nil).Read()
+func readRestoredSettings(home homedir.Home) restoredSettings {
+	inFiles, err := settings.NewFiles(home, nil).Read()
 	if err != nil {
 		return restoredSettings{err: err}
 	}
 	all, _ := inFiles.Parse() // the agent reports invalid settings
-	all, _ = all.WithFolderHandlers(settings.ListFolder(at))
+	all, _ = all.WithFolderHandlers(settings.ListFolder(home))
 	own := restoredSettings{tags: all.Tags, rpcAddr: all.RPC.String(), metricsAddr: inFiles.Text("metrics-addr")}
 	for _, spec := range all.Handlers {
 		own.handlerNames = append(own.handlerNames, cmp.Or(spec.Name, spec.String()))

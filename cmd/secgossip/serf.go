@@ -94,26 +94,26 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		<-written
 	}()
 	os.Stderr = log // the network process inherits this as its stderr
-	at, err := e.home()
+	home, err := e.home()
 	if err != nil {
 		fmt.Fprintf(log, "==> %v\n", err)
 		return exitFailed
 	}
-	own := settings.NewFiles(at, nil)
+	own := settings.NewFiles(home, nil)
 	merge := func(inHome settings.Values, err error) (settings.Settings, error) {
 		if err != nil {
 			return settings.Settings{}, err
 		}
-		theirs, err := config.Read(files, settings.ReadTrusted)
+		serfConfig, err := config.Read(files, settings.ReadTrusted)
 		if err != nil {
 			return settings.Settings{}, err
 		}
-		ours, err := e.translateSerfSettings(theirs.Merge(flags), at)
+		translated, err := e.translateSerfSettings(serfConfig.Merge(flags), home)
 		if err != nil {
 			return settings.Settings{}, err
 		}
 		// serf.CopyLog converts the text format to Serf's format
-		return inHome.Merge(ours).Add("log-format", logs.Text).Parse()
+		return inHome.Merge(translated).Add("log-format", logs.Text).Parse()
 	}
 	all, err := merge(own.Read())
 	if err != nil {
@@ -134,7 +134,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	}()
 	fmt.Fprintln(log, "==> Starting secgossip agent...")
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
-	err = agent.Run(release(), at, all, agent.Source{Reread: reread}, log, signals)
+	err = agent.Run(release(), home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
 		fmt.Fprintf(log, "==> %s\n", safeLines(rpc.ErrorText(err)))
 		if hint := hintOf(err); hint != "" {
@@ -178,10 +178,10 @@ func (e *env) addSerfFormatFlag(cmd *cobra.Command) *cobra.Command {
 	var format string
 	cmd.Flags().StringVar(&format, "format", "",
 		"print Serf's output in this `FORMAT`: text or json; --json has more details")
-	ours := cmd.RunE
+	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if format == "" {
-			return ours(cmd, args)
+			return run(cmd, args)
 		}
 		line := []string{cmd.Name()}
 		if e.rpcAddr != "" {

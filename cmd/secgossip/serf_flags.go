@@ -43,8 +43,8 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 			continue
 		}
 		name, value, given := strings.Cut(strings.TrimPrefix(arg[1:], "-"), "=")
-		ours, theirs := cmd.Flag(name), serfFlagOf(cmd, name)
-		takesValue := ours != nil && ours.NoOptDefVal == "" || ours == nil && theirs != nil && theirs.hasValue
+		flag, serfFlag := cmd.Flag(name), serfFlagOf(cmd, name)
+		takesValue := flag != nil && flag.NoOptDefVal == "" || flag == nil && serfFlag != nil && serfFlag.hasValue
 		if takesValue && !given && len(args) > 0 {
 			value, args, given = args[0], args[1:], true
 		}
@@ -54,12 +54,12 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 			arg = name
 		}
 		switch {
-		case ours != nil || theirs == nil:
+		case flag != nil || serfFlag == nil:
 			out = append(out, "--"+arg)
-		case theirs.hint != "":
-			e.warn(fmt.Sprintf("-%s: %s", name, theirs.hint))
-		case theirs.replacement != "":
-			args = append([]string{theirs.replacement + value}, args...)
+		case serfFlag.hint != "":
+			e.warn(fmt.Sprintf("-%s: %s", name, serfFlag.hint))
+		case serfFlag.replacement != "":
+			args = append([]string{serfFlag.replacement + value}, args...)
 		default:
 			e.serfFlags = append(e.serfFlags, "-"+arg)
 		}

@@ -87,13 +87,13 @@ func advertisedAddresses(flag string) []string {
 
 // checkStartable returns an error if --start is set, but the user is not root or the home has no systemd service.
 // Callers check this before they create any file.
-func (a *agentSetup) checkStartable(at homedir.Home) error {
+func (a *agentSetup) checkStartable(home homedir.Home) error {
 	isRoot := os.Geteuid() == 0
-	if !a.isService || isRoot && hasService(at) {
+	if !a.isService || isRoot && hasService(home) {
 		return nil
 	}
 	return &homedir.Problem{
-		Err:  fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, at),
+		Err:  fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, home),
 		Next: "nothing was created. " + startHint(isServiceInstalled(), isRoot),
 	}
 }
@@ -113,8 +113,8 @@ func startHint(isInstalled, isRoot bool) string {
 
 func isServiceInstalled() bool { return exec.Command("systemctl", "cat", service).Run() == nil }
 
-func hasService(at homedir.Home) bool {
-	return filepath.Clean(string(at)) == homedir.InstalledHome && isServiceInstalled()
+func hasService(home homedir.Home) bool {
+	return filepath.Clean(string(home)) == homedir.InstalledHome && isServiceInstalled()
 }
 
 // prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the
@@ -151,17 +151,17 @@ func runSystemctl(ctx context.Context, args ...string) error {
 
 // startOrRestart is like prepareAndStartService. If the home had an identity before, it also restarts a running
 // service. It returns a text about the agent for the user.
-func (a *agentSetup) startOrRestart(ctx context.Context, at homedir.Home, isReplaced bool) (string, error) {
+func (a *agentSetup) startOrRestart(ctx context.Context, home homedir.Home, isReplaced bool) (string, error) {
 	switch {
-	case isReplaced && hasService(at) && isServiceActive():
+	case isReplaced && hasService(home) && isServiceActive():
 		if err := a.prepareAndStartService(ctx); err != nil {
 			return "", err
 		}
 		return "Its agent has restarted.\n", runSystemctl(ctx, "restart")
-	case isReplaced && at.LockedBy() != "":
+	case isReplaced && home.LockedBy() != "":
 		return "Restart its agent, which still uses the old keys.\n", a.createAllWritable()
 	}
-	return a.startText(at), a.prepareAndStartService(ctx)
+	return a.startText(home), a.prepareAndStartService(ctx)
 }
 
 func isServiceActive() bool {
@@ -177,18 +177,18 @@ func (a *agentSetup) restartText() string {
 }
 
 // startText returns instructions for starting the agent, or a note that the agent already runs.
-func (a *agentSetup) startText(at homedir.Home) string {
+func (a *agentSetup) startText(home homedir.Home) string {
 	if a.isService {
 		return "Its agent runs, and starts at every boot.\n"
 	}
-	return "Start its agent:\n  " + startCommand(at) + "\n"
+	return "Start its agent:\n  " + startCommand(home) + "\n"
 }
 
 // startCommand returns the command that starts the agent of a home. It prefers the service, because an agent in
 // a terminal ends with that terminal.
-func startCommand(at homedir.Home) string {
-	if hasService(at) {
+func startCommand(home homedir.Home) string {
+	if hasService(home) {
 		return "systemctl enable --now secgossip"
 	}
-	return fmt.Sprintf("secgossip --home %s agent", shell.Quote(string(at)))
+	return fmt.Sprintf("secgossip --home %s agent", shell.Quote(string(home)))
 }

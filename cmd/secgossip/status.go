@@ -163,10 +163,10 @@ func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 		return
 	}
 	s.Close() // Close waits for a renewal in progress
-	if at, err := e.home(); err == nil {
-		if again, err := at.LoadClient(now); err == nil {
-			until, overdue = homedir.ClientExpiry(again, now)
-			again.Key.Destroy()
+	if home, err := e.home(); err == nil {
+		if reloaded, err := home.LoadClient(now); err == nil {
+			until, overdue = homedir.ClientExpiry(reloaded, now)
+			reloaded.Key.Destroy()
 		}
 	}
 	if overdue {

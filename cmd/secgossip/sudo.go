@@ -13,18 +13,18 @@ import (
 
 // explainMissingClient adds a hint to the error of Home.LoadClient if the user may have added or forgotten sudo. Root
 // and other users have different default homes.
-func (e *env) explainMissingClient(at homedir.Home, err error) error {
-	if !errors.Is(err, homedir.ErrMissing) || !at.IsEmpty() && !at.HasNodeAlone() {
+func (e *env) explainMissingClient(home homedir.Home, err error) error {
+	if !errors.Is(err, homedir.ErrMissing) || !home.IsEmpty() && !home.HasNodeAlone() {
 		return err
 	}
-	name, theirs := e.findSudoUser()
+	name, userHome := e.findSudoUser()
 	switch {
-	case theirs != "":
-		return &homedir.Problem{Err: err, Next: describeClientOfUser(name, theirs)}
+	case userHome != "":
+		return &homedir.Problem{Err: err, Next: describeClientOfUser(name, userHome)}
 	case name != "":
 		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
 		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
-	case at.IsEmpty() && e.hasInstalledHomeOnly(at):
+	case home.IsEmpty() && e.hasInstalledHomeOnly(home):
 		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
 			homedir.InstalledHome)
 		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
@@ -40,13 +40,13 @@ func (e *env) findSudoUser() (name string, withClient homedir.Home) {
 		return "", ""
 	}
 	if account, err := user.Lookup(name); err == nil {
-		if at := homedir.Home(filepath.Join(account.HomeDir, ".config", "secgossip")); at.HasClientAlone() {
-			return name, at
+		if home := homedir.Home(filepath.Join(account.HomeDir, ".config", "secgossip")); home.HasClientAlone() {
+			return name, home
 		}
 	}
 	return name, ""
 }
 
-func describeClientOfUser(name string, at homedir.Home) string {
-	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(at)))
+func describeClientOfUser(name string, home homedir.Home) string {
+	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(home)))
 }

@@ -40,11 +40,11 @@ func newTagsCmd(e *env) *cobra.Command {
 					return err
 				}
 				e.recordChange("the tags were changed")
-				now := orEmpty(answer.GetTags())
-				return e.printResult(map[string]map[string]string{"tags": now}, func(w io.Writer) {
+				currentTags := orEmpty(answer.GetTags())
+				return e.printResult(map[string]map[string]string{"tags": currentTags}, func(w io.Writer) {
 					fmt.Fprintln(w, "Successfully updated agent tags")
-					for _, name := range slices.Sorted(maps.Keys(now)) {
-						fmt.Fprintf(w, "    %s = %s\n", safeText(name), safeText(now[name]))
+					for _, name := range slices.Sorted(maps.Keys(currentTags)) {
+						fmt.Fprintf(w, "    %s = %s\n", safeText(name), safeText(currentTags[name]))
 					}
 				})
 			})

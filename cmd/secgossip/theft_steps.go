@@ -60,13 +60,13 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 		})
 	}
 	for _, value := range plan.SafeValues {
-		safe := safeValueView{
+		safeValue := safeValueView{
 			Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC(),
 		}
-		if safe.EvictedBy = string(value.EvictedBy); safe.Value != "" && safe.EvictedBy == "" {
-			safe.Command = (&valueView{Name: safe.Name, Value: safe.Value}).setCommand()
+		if safeValue.EvictedBy = string(value.EvictedBy); safeValue.Value != "" && safeValue.EvictedBy == "" {
+			safeValue.Command = (&valueView{Name: safeValue.Name, Value: safeValue.Value}).setCommand()
 		}
-		view.SafeValues = append(view.SafeValues, safe)
+		view.SafeValues = append(view.SafeValues, safeValue)
 	}
 	view.Undecided = convertAll(plan.Undecided, func(name pki.Name) string { return string(name) })
 }
@@ -147,12 +147,13 @@ func (view *theftView) showValues(w io.Writer) {
 		return
 	}
 	var commands, doubtful []string
-	for _, safe := range view.SafeValues {
-		if safe.Command != "" {
-			commands = append(commands, safe.Command)
-		} else if safe.Value != "" {
+	for _, safeValue := range view.SafeValues {
+		if safeValue.Command != "" {
+			commands = append(commands, safeValue.Command)
+		} else if safeValue.Value != "" {
 			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s",
-				safeText(safe.Name), safeText(safe.Value), safeText(safe.SetBy), safeText(safe.EvictedBy)))
+				safeText(safeValue.Name), safeText(safeValue.Value),
+				safeText(safeValue.SetBy), safeText(safeValue.EvictedBy)))
 		}
 	}
 	if len(commands) > 0 {
@@ -165,8 +166,8 @@ func (view *theftView) showValues(w io.Writer) {
 			"Set a value again only if the attacker has ordered that eviction:\n  %s\n", strings.Join(doubtful, "\n  "))
 	}
 	later := slices.DeleteFunc(slices.Clone(view.Values), func(v *valueView) bool {
-		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safe safeValueView) bool {
-			return safe.Name == v.Name && safe.Value == v.Value
+		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safeValue safeValueView) bool {
+			return safeValue.Name == v.Name && safeValue.Value == v.Value
 		})
 	})
 	if len(later) > 0 {

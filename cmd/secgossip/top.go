@@ -29,13 +29,13 @@ func newTopCmd(e *env) *cobra.Command {
 			out, hasScreen := terminalOf(e.stdout)
 			if !hasKeyboard || !hasScreen || e.json {
 				w.askOnce(cmd.Context())
-				now := w.latestView()
+				current := w.latestView()
 				view := struct {
 					clusterView
 					Values []activity.Value `json:"values"`
-				}{now, now.listValues()}
+				}{current, current.listValues()}
 				return e.printResult(view, func(w io.Writer) {
-					for _, line := range (page{view: now, width: pipeWidth, now: now.SeenAt}).lines() {
+					for _, line := range (page{view: current, width: pipeWidth, now: current.SeenAt}).lines() {
 						fmt.Fprintln(w, line)
 					}
 				})

@@ -107,11 +107,11 @@ const (
 
 // failedRunLines returns the last output lines of failed handlers. A taller terminal gets more lines.
 func (p page) failedRunLines() (lines []string) {
-	most := max(1, (p.height-24)/8)
+	limit := max(1, (p.height-24)/8)
 	for _, run := range p.view.failedRuns[:min(len(p.view.failedRuns), maxProblems)] {
 		lines = append(lines, fmt.Sprintf("%s, %s, %s:", strings.Join(run.Nodes, ", "), run.Event, run.Result))
 		output := strings.Split(run.Output, "\n")
-		for _, line := range output[max(0, len(output)-most):] {
+		for _, line := range output[max(0, len(output)-limit):] {
 			lines = append(lines, "    "+line)
 		}
 	}

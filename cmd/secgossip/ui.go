@@ -52,8 +52,8 @@ func newUICmd(e *env) *cobra.Command {
 				return err
 			}
 			go w.run(ctx)
-			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) {
-				now.warningLines = []string{problem}
+			go w.keepStreaming(ctx, w.readWarnings, func(view *clusterView, problem string) {
+				view.warningLines = []string{problem}
 			})
 			return page.Serve(ctx, listener)
 		}),
@@ -101,9 +101,9 @@ func (w *watcher) readWarnings(ctx context.Context) error {
 		for _, line := range slices.Backward(batch.GetLines()) {
 			lines = append(lines, safeText(line))
 		}
-		w.updateView(func(now *clusterView) {
-			lines = append(lines, now.warningLines...)
-			now.warningLines = lines[:min(len(lines), maxWarningLines)]
+		w.updateView(func(view *clusterView) {
+			lines = append(lines, view.warningLines...)
+			view.warningLines = lines[:min(len(lines), maxWarningLines)]
 		})
 		return nil
 	})

@@ -17,14 +17,14 @@ import (
 // readPageRuns returns the latest runs on a host with their output, newest first. If id is not empty, it returns only
 // the runs for that value or event.
 func (w *watcher) readPageRuns(ctx context.Context, host, id string) ([]ui.Run, error) {
-	s, now := w.session, w.latestView()
+	s, view := w.session, w.latestView()
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	canList := s.operator == nil || s.isGranted(rpcauth.Monitor) || s.host != nil && host == now.Health.Node
+	canList := s.operator == nil || s.isGranted(rpcauth.Monitor) || s.host != nil && host == view.Health.Node
 	var listed []*secgossipv1.Run
 	var err error
 	switch req := (&secgossipv1.ListRunsRequest{EventId: id}); {
-	case canList && host == now.Health.Node:
+	case canList && host == view.Health.Node:
 		var answer *secgossipv1.ListRunsResponse
 		answer, err = s.ListRuns(ctx, req)
 		listed = answer.GetRuns()
@@ -38,7 +38,7 @@ func (w *watcher) readPageRuns(ctx context.Context, host, id string) ([]ui.Run, 
 	}
 	runs := convertAll(listed, func(run *secgossipv1.Run) ui.Run { return pageRunOf(viewOfRun(run)) })
 	// Only the query for a name returns active runs and the output of actions. It also needs no grant monitor.
-	for _, v := range now.values {
+	for _, v := range view.values {
 		isUnsettled := slices.ContainsFunc(v.Hosts, func(h activity.HostValue) bool {
 			return h.Node == host && (!canList || h.State == activity.Running || h.State == activity.Failed)
 		})

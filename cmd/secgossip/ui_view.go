@@ -14,24 +14,24 @@ import (
 const maxPageRuns = 10_000
 
 // pageOf converts the state of a watcher to the data of the browser page.
-func pageOf(now clusterView, canFire bool) ui.View {
-	h := now.Health
+func pageOf(current clusterView, canFire bool) ui.View {
+	h := current.Health
 	view := ui.View{
 		Cluster: safeText(h.Cluster), Node: safeText(h.Node),
-		SeenAt: now.SeenAt, Failure: now.Problem, CanFire: canFire,
-		Hosts:  convertAll(now.Members, pageHostOf),
-		Values: now.listValues(), HasValues: now.hasValues, ValuesNote: now.valuesNote,
-		Epoch: h.Epoch, EpochSince: now.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
-		Keeper: safeText(h.Keeper), Log: now.warningLines,
-		Authorities: convertAll(now.authorities, func(a *secgossipv1.Authority) ui.Authority {
+		SeenAt: current.SeenAt, Failure: current.Problem, CanFire: canFire,
+		Hosts:  convertAll(current.Members, pageHostOf),
+		Values: current.listValues(), HasValues: current.hasValues, ValuesNote: current.valuesNote,
+		Epoch: h.Epoch, EpochSince: current.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
+		Keeper: safeText(h.Keeper), Log: current.warningLines,
+		Authorities: convertAll(current.authorities, func(a *secgossipv1.Authority) ui.Authority {
 			return ui.Authority{
 				Name: safeText(a.GetName()), Class: a.GetClass(),
 				ExpiresAt: timeOf(a.GetCertificate().GetUntil()), IsOverdue: a.GetCertificate().GetOverdue(),
 			}
 		}),
 	}
-	if now.MissingEventsReason != "" {
-		view.ChangesNote = "some events are missing: " + now.MissingEventsReason
+	if current.MissingEventsReason != "" {
+		view.ChangesNote = "some events are missing: " + current.MissingEventsReason
 	}
 	ui.PlaceHosts(view.Hosts)
 	for i, p := range slices.Concat(h.Warnings, h.Advice) {
@@ -45,7 +45,7 @@ func pageOf(now clusterView, canFire bool) ui.View {
 		})
 	}
 	runs := 0
-	for _, c := range now.listChanges() {
+	for _, c := range current.listChanges() {
 		if c.Kind == activity.KindEvent && c.State == activity.Done {
 			if runs += len(c.Runs); runs > maxPageRuns {
 				view.ChangesNote = "older events that have succeeded everywhere are not shown"

@@ -82,8 +82,8 @@ func (e *env) listValues(ctx context.Context, s *session) error {
 			by += " (evicted)"
 		}
 		views = append(views, view)
-		at := view.SetAt.UTC().Format(time.RFC3339)
-		rows = append(rows, []string{safeText(view.Name), safeText(view.Value), by, at})
+		setAt := view.SetAt.UTC().Format(time.RFC3339)
+		rows = append(rows, []string{safeText(view.Name), safeText(view.Value), by, setAt})
 	}
 	return e.printResult(map[string]any{"values": views}, func(w io.Writer) {
 		if len(views) == 0 {

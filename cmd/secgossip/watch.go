@@ -111,7 +111,7 @@ func (w *watcher) latestView() clusterView {
 	return w.view
 }
 
-func (w *watcher) updateView(f func(now *clusterView)) {
+func (w *watcher) updateView(f func(view *clusterView)) {
 	w.mu.Lock()
 	f(&w.view)
 	w.mu.Unlock()
@@ -128,26 +128,29 @@ func (w *watcher) askStatus(ctx context.Context) error {
 		return ctx.Err()
 	}
 	doctor.FormatHints(problem.PlainHint, health.Warnings, health.HeldBack, health.Advice)
-	w.updateView(func(now *clusterView) {
-		if now.Problem = ""; err != nil {
-			now.Problem = rpc.ErrorText(w.session.explainCallError(err))
+	w.updateView(func(view *clusterView) {
+		if view.Problem = ""; err != nil {
+			view.Problem = rpc.ErrorText(w.session.explainCallError(err))
 			return
 		}
-		now.SeenAt, now.Health, now.Members = time.Now(), health, buildWatchedMembers(members.GetMembers(), health.Node)
-		now.authorities = members.GetAuthorities()
+		view.SeenAt, view.Health, view.Members = time.Now(), health,
+			buildWatchedMembers(members.GetMembers(), health.Node)
+		view.authorities = members.GetAuthorities()
 	})
 	return err
 }
 
 // run polls the agent and follows its events until ctx ends.
 func (w *watcher) run(ctx context.Context) {
-	var beside sync.WaitGroup
-	beside.Go(func() {
-		w.keepStreaming(ctx, w.readEvents, func(now *clusterView, problem string) { now.MissingEventsReason = problem })
+	var workers sync.WaitGroup
+	workers.Go(func() {
+		w.keepStreaming(ctx, w.readEvents, func(view *clusterView, problem string) {
+			view.MissingEventsReason = problem
+		})
 	})
-	beside.Go(func() { w.pollOutcomes(ctx) })
-	beside.Go(func() { w.pollValues(ctx) })
-	defer beside.Wait()
+	workers.Go(func() { w.pollOutcomes(ctx) })
+	workers.Go(func() { w.pollValues(ctx) })
+	defer workers.Wait()
 	for ctx.Err() == nil {
 		_ = w.askStatus(ctx) // askStatus stores the error in the view
 		select {
@@ -162,7 +165,7 @@ func (w *watcher) run(ctx context.Context) {
 // keepStreaming calls read again whenever the stream ends, and passes the reason to note. It returns when ctx
 // ends or the client lacks the grant.
 func (w *watcher) keepStreaming(
-	ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string),
+	ctx context.Context, read func(context.Context) error, note func(view *clusterView, problem string),
 ) {
 	for ; ctx.Err() == nil; retry.Sleep(ctx, statusPollInterval) {
 		err := read(ctx)
@@ -176,7 +179,7 @@ func (w *watcher) keepStreaming(
 		if forbidden {
 			problem = needsMonitorText
 		}
-		w.updateView(func(now *clusterView) { note(now, problem) })
+		w.updateView(func(view *clusterView) { note(view, problem) })
 		if forbidden {
 			return
 		}
@@ -187,15 +190,15 @@ func (w *watcher) readEvents(ctx context.Context) error {
 	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: true})
 	isFirst := true
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) error {
-		w.updateView(func(now *clusterView) {
+		w.updateView(func(view *clusterView) {
 			if isFirst && len(batch.GetRecords()) > 0 {
-				now.Events = nil // after a reconnect, the history contains these events again
+				view.Events = nil // after a reconnect, the history contains these events again
 			}
 			isFirst = false
-			if now.MissingEventsReason = ""; batch.GetDropped() > 0 {
-				now.MissingEventsReason = "too many events: some are not shown"
+			if view.MissingEventsReason = ""; batch.GetDropped() > 0 {
+				view.MissingEventsReason = "too many events: some are not shown"
 			}
-			now.Events = addEvents(now.Events, batch.GetRecords())
+			view.Events = addEvents(view.Events, batch.GetRecords())
 		})
 		if slices.ContainsFunc(batch.GetRecords(), func(r *secgossipv1.EventRecord) bool {
 			return r.GetUser() == nil && r.GetQuery() == nil
@@ -216,7 +219,7 @@ func (w *watcher) askOnce(ctx context.Context) {
 	defer cancel()
 	w.askValues(ctx)
 	if !w.session.isGranted(rpcauth.Monitor) {
-		w.updateView(func(now *clusterView) { now.MissingEventsReason = needsMonitorText })
+		w.updateView(func(view *clusterView) { view.MissingEventsReason = needsMonitorText })
 		return // the agent would refuse and audit the call
 	}
 	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: true})
@@ -224,9 +227,9 @@ func (w *watcher) askOnce(ctx context.Context) {
 	if err == nil {
 		batch, err = stream.Receive()
 	}
-	w.updateView(func(now *clusterView) {
-		if now.Events = addEvents(nil, batch.GetRecords()); err != nil {
-			now.MissingEventsReason = rpc.ErrorText(err)
+	w.updateView(func(view *clusterView) {
+		if view.Events = addEvents(nil, batch.GetRecords()); err != nil {
+			view.MissingEventsReason = rpc.ErrorText(err)
 		}
 	})
 	if ids := w.listUnfinishedEvents(); len(ids) > 0 {
@@ -255,14 +258,14 @@ func (w *watcher) pollOutcomes(ctx context.Context) {
 // listUnfinishedEvents returns the events whose results may still change, newest first. It returns nil if no query
 // is possible, because the session has no client or a member is too old.
 func (w *watcher) listUnfinishedEvents() (ids []outcome.ID) {
-	now := w.latestView()
-	if w.session.operator == nil || len(now.Members) == 0 ||
-		checkVersions(outcome.MinVersion, now.memberViews()) != nil {
+	view := w.latestView()
+	if w.session.operator == nil || len(view.Members) == 0 ||
+		checkVersions(outcome.MinVersion, view.memberViews()) != nil {
 		return nil
 	}
-	for _, event := range now.Events {
+	for _, event := range view.Events {
 		id, err := parseEventID(event.EventID)
-		if err == nil && event.Type == "user" && !isEventFinished(event, now.Outcomes[event.EventID], now.Members) {
+		if err == nil && event.Type == "user" && !isEventFinished(event, view.Outcomes[event.EventID], view.Members) {
 			ids = append(ids, id)
 		}
 	}
@@ -272,7 +275,7 @@ func (w *watcher) listUnfinishedEvents() (ids []outcome.ID) {
 func (w *watcher) askOutcomes(ctx context.Context, ids []outcome.ID) error {
 	all, _, err := w.session.queryOutcomes(ctx, ids)
 	if err == nil {
-		w.updateView(func(now *clusterView) { now.Outcomes = now.mergeOutcomes(ids, all) })
+		w.updateView(func(view *clusterView) { view.Outcomes = view.mergeOutcomes(ids, all) })
 	}
 	return err
 }

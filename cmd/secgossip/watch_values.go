@@ -53,12 +53,12 @@ func (w *watcher) pollValues(ctx context.Context) {
 func (w *watcher) askValues(ctx context.Context) bool {
 	s, before := w.session, w.latestView()
 	if s.operator != nil && !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
-		w.updateView(func(now *clusterView) { now.valuesNote = "values need a client with the grant monitor" })
+		w.updateView(func(view *clusterView) { view.valuesNote = "values need a client with the grant monitor" })
 		return false // the agent would refuse and audit every attempt
 	}
 	listed, err := rpc.CallWithTimeout(ctx, s.timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
 	if s.isUnknownProcedure(err) {
-		w.updateView(func(now *clusterView) { now.valuesNote = "this agent is too old for values" })
+		w.updateView(func(view *clusterView) { view.valuesNote = "this agent is too old for values" })
 		return false
 	}
 	if err != nil || len(before.Members) == 0 {
@@ -86,9 +86,9 @@ func (w *watcher) askValues(ctx context.Context) bool {
 		}
 	}
 	asking.Wait()
-	w.updateView(func(now *clusterView) {
-		if now.values, now.hasValues = values, true; s.operator == nil {
-			now.valuesNote = "the progress of other hosts needs a client"
+	w.updateView(func(view *clusterView) {
+		if view.values, view.hasValues = values, true; s.operator == nil {
+			view.valuesNote = "the progress of other hosts needs a client"
 		}
 	})
 	return true

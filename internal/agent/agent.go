@@ -44,7 +44,8 @@ type Source struct {
 // the network process. The runner writes to log. On Linux, the network process writes to standard error. release is the
 // program version that other members see.
 func Run(
-	release string, at homedir.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal,
+	release string, homeDir homedir.Home, settings settings.Settings,
+	source Source, log io.Writer, signals <-chan os.Signal,
 ) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
@@ -59,14 +60,14 @@ func Run(
 		CheckDescriptors: checkDescriptors,
 		InspectSettings:  source.Inspect,
 		Release:          release,
-	}, at, settings, source.Reread, log, signals)
+	}, homeDir, settings, source.Reread, log, signals)
 }
 
 // Check reports all problems that would prevent an agent with these settings from starting, or from running a
 // provider or a handler. It changes nothing, so the agent of that home may be running. known holds problems
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
-func Check(at homedir.Home, chosen settings.Settings, known error) error {
-	f := FindProblems(at, chosen, known)
+func Check(home homedir.Home, chosen settings.Settings, known error) error {
+	f := FindProblems(home, chosen, known)
 	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses),
 		f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
@@ -78,13 +79,13 @@ func Check(at homedir.Home, chosen settings.Settings, known error) error {
 type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
 // FindProblems performs the checks of Check and returns the problems by category.
-func FindProblems(at homedir.Home, chosen settings.Settings, known error) Findings {
+func FindProblems(home homedir.Home, chosen settings.Settings, known error) Findings {
 	return Findings{
 		Settings:  known,
 		Limits:    checkDescriptors(chosen.MaxConcurrentRuns()),
-		Addresses: netprocess.CheckAddresses(at, chosen),
-		Home:      at.CheckNode(chosen.StateDir, chosen.Unlock, chosen.Keyring == settings.KeyringMemory, time.Now()),
-		Handlers:  runner.Check(at, chosen),
+		Addresses: netprocess.CheckAddresses(home, chosen),
+		Home:      home.CheckNode(chosen.StateDir, chosen.Unlock, chosen.Keyring == settings.KeyringMemory, time.Now()),
+		Handlers:  runner.Check(home, chosen),
 	}
 }
 

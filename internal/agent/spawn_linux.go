@@ -40,11 +40,11 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 	if err != nil {
 		return nil, err
 	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "link"), os.NewFile(uintptr(fds[1]), "link")
-	defer theirs.Close()
+	parentEnd, childEnd := os.NewFile(uintptr(fds[0]), "link"), os.NewFile(uintptr(fds[1]), "link")
+	defer childEnd.Close()
 	nothing, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		ours.Close()
+		parentEnd.Close()
 		return nil, err
 	}
 	defer nothing.Close()
@@ -66,7 +66,7 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
 				Env: append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
 				Files: []*os.File{
-					nothing, nothing, os.Stderr, netprocess.LinkFD: theirs,
+					nothing, nothing, os.Stderr, netprocess.LinkFD: childEnd,
 					netprocess.HomeFD: home, netprocess.DirFD: stateDir,
 				},
 				Sys: &syscall.SysProcAttr{Pdeathsig: onParentDeath, Unshareflags: unshare},
@@ -95,10 +95,10 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 	}()
 	begun := <-started // waits only for the fork and exec
 	if begun.err != nil {
-		ours.Close()
+		parentEnd.Close()
 		return nil, begun.err
 	}
-	return &runner.Network{Pipe: ours, ExitCh: exited, OwnMounts: begun.ownMounts, Kill: func() {
+	return &runner.Network{Pipe: parentEnd, ExitCh: exited, OwnMounts: begun.ownMounts, Kill: func() {
 		_ = begun.proc.Kill() // the process may have exited
 	}}, nil
 }
@@ -109,14 +109,14 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 // and sets no_new_privs.
 func dropBoundingCapabilities() {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var held [2]unix.CapUserData
-	if os.Geteuid() != 0 || unix.Capget(&header, &held[0]) != nil {
+	var capabilities [2]unix.CapUserData
+	if os.Geteuid() != 0 || unix.Capget(&header, &capabilities[0]) != nil {
 		return
 	}
-	for i := range held {
-		held[i].Inheritable = held[i].Permitted
+	for i := range capabilities {
+		capabilities[i].Inheritable = capabilities[i].Permitted
 	}
-	if unix.Capset(&header, &held[0]) == nil {
+	if unix.Capset(&header, &capabilities[0]) == nil {
 		_ = confine.ClearBoundingSet()
 	}
 }

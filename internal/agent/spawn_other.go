@@ -17,13 +17,13 @@ func networkMain() {}
 
 // spawn runs the code of the network process in a goroutine of this process.
 func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
-	ours, theirs := net.Pipe()
+	parentEnd, childEnd := net.Pipe()
 	exited := make(chan error, 1)
 	go func() {
-		l := link.New(theirs, link.Network)
+		l := link.New(childEnd, link.Network)
 		netprocess.Run(l, log, func() {})
 		_ = l.Close() // the link has ended even if Close fails
 		exited <- nil
 	}()
-	return &runner.Network{Pipe: ours, ExitCh: exited, Kill: func() { theirs.Close() }}, nil
+	return &runner.Network{Pipe: parentEnd, ExitCh: exited, Kill: func() { childEnd.Close() }}, nil
 }

@@ -98,9 +98,9 @@ func startTrimming() (stop func()) {
 
 // allocatedBytes returns the total number of heap bytes that this process has allocated.
 func allocatedBytes() uint64 {
-	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(now)
-	return now[0].Value.Uint64()
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
 // dropPages releases pages of the executable, which the kernel reloads from the file on demand. The kernel

@@ -229,11 +229,11 @@ func Unmarshal(raw []byte, v any) error {
 	if err := decoder.Unmarshal(raw, v); err != nil {
 		return fmt.Errorf("decoding: %w", err)
 	}
-	again, err := encoder.Marshal(v)
+	reencoded, err := encoder.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("decoding: %w", err)
 	}
-	if !bytes.Equal(raw, again) {
+	if !bytes.Equal(raw, reencoded) {
 		return errors.New("decoding: not the canonical encoding")
 	}
 	return nil

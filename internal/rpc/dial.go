@@ -85,12 +85,12 @@ func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
-	heard := &peekConn{Conn: raw}
-	conn := tls.Client(heard, d.config) // package pki sets the minimum version to TLS 1.3
+	peeked := &peekConn{Conn: raw}
+	conn := tls.Client(peeked, d.config) // package pki sets the minimum version to TLS 1.3
 	if err = conn.HandshakeContext(ctx); err == nil {
-		err = heard.awaitData(ctx)
+		err = peeked.awaitData(ctx)
 	}
-	if err == nil && binary.BigEndian.Uint16(heard.peekedBytes[3:]) == alertRecordSize {
+	if err == nil && binary.BigEndian.Uint16(peeked.peekedBytes[3:]) == alertRecordSize {
 		_, err = conn.Read(make([]byte, 1)) // return the alert now; net/http might only report a closed connection
 	}
 	if err != nil {

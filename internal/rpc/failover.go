@@ -135,9 +135,9 @@ func (f *Failover) Close() {
 	f.probes.Wait()
 }
 
-// chooseAgent returns the agent for a call. objection returns the reason why an agent cannot serve that call, or nil.
-func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) error) (*agentState, error) {
-	a, probes := f.startProbes(objection)
+// chooseAgent returns the agent for a call. checkAgent returns the reason why an agent cannot serve that call, or nil.
+func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState) error) (*agentState, error) {
+	a, probes := f.startProbes(checkAgent)
 	if a != nil {
 		return a, nil
 	}
@@ -151,7 +151,7 @@ func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) 
 		for i, a := range f.agents {
 			if reasons[i] = probes[i].result(); reasons[i] == nil || isLastResort(reasons[i]) {
 				_, err := a.Verify()
-				reasons[i] = cmp.Or(err, objection(a), reasons[i])
+				reasons[i] = cmp.Or(err, checkAgent(a), reasons[i])
 			}
 		}
 		best := slices.Index(reasons, nil)
@@ -173,10 +173,10 @@ func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) 
 func isLastResort(reason error) bool { return reason == errStopping || reason == errIsolated }
 
 // startProbes returns the current agent if it can serve a call. Otherwise it returns a recent probe of each agent.
-func (f *Failover) startProbes(objection func(*agentState) error) (current *agentState, probes []*probe) {
+func (f *Failover) startProbes(checkAgent func(*agentState) error) (current *agentState, probes []*probe) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if a := f.current; a != nil && a.Client.connections.hasConnection() && objection(a) == nil {
+	if a := f.current; a != nil && a.Client.connections.hasConnection() && checkAgent(a) == nil {
 		for _, a := range f.agents {
 			if time.Since(a.probe.startedAt) > probeInterval {
 				f.startProbeLocked(a)

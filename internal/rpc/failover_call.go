@@ -154,7 +154,7 @@ func (c *routedCall) chooseAgent() (err error) {
 		c.agent, c.tries = bound.agent, len(c.failover.agents)
 		return nil
 	}
-	c.agent, err = c.failover.chooseAgent(c.ctx, c.objection)
+	c.agent, err = c.failover.chooseAgent(c.ctx, c.checkAgent)
 	if err != nil && c.lastRefusal == nil && c.revokedName() != "" {
 		// The node itself may be the only agent. It explains its refusal, or forwards revocations of the root key.
 		c.agent, err = c.failover.chooseAgent(c.ctx, func(*agentState) error { return nil })
@@ -168,8 +168,8 @@ func (c *routedCall) chooseAgent() (err error) {
 	return err
 }
 
-// objection returns the reason why an agent must not receive the call, or nil.
-func (c *routedCall) objection(a *agentState) error {
+// checkAgent returns the reason why an agent must not receive the call, or nil.
+func (c *routedCall) checkAgent(a *agentState) error {
 	if name := c.revokedName(); name != "" {
 		// Threat K19: a stolen host could confirm its own eviction, and drop it.
 		if node, _ := a.Verify(); node == name {

@@ -139,7 +139,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 		l.refuseConnection(raw, conn, client) // still occupies its unauthenticated slot
 		return
 	}
-	if held := raw.Release(); err != nil || !held {
+	if hadSlot := raw.Release(); err != nil || !hadSlot {
 		raw.Close()
 		l.droppedCount.Add(1)
 		if err == nil {

@@ -38,9 +38,9 @@ type QueryRecord struct {
 // pingQuery is the name of Serf's built-in query that every host acknowledges.
 const pingQuery = "_serf_ping"
 
-// Query sends a query. It calls began when the agent has accepted the query, and said for each ack and
+// Query sends a query. It calls began when the agent has accepted the query, and onRecord for each ack and
 // response.
-func (a Agent) Query(ctx context.Context, q Query, began func(), said func(QueryRecord)) error {
+func (a Agent) Query(ctx context.Context, q Query, began func(), onRecord func(QueryRecord)) error {
 	if len(q.Payload) > rpcauth.MaxQueryPayload {
 		return fmt.Errorf("query exceeds limit of %d bytes", rpcauth.MaxQueryPayload)
 	}
@@ -66,9 +66,9 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), said func(Query
 		Replied: func(r client.Reply) {
 			switch r.Kind {
 			case client.Ack:
-				said(QueryRecord{Type: "ack", From: r.Node})
+				onRecord(QueryRecord{Type: "ack", From: r.Node})
 			case client.Answer:
-				said(QueryRecord{Type: "response", From: r.Node, Payload: r.Payload})
+				onRecord(QueryRecord{Type: "response", From: r.Node, Payload: r.Payload})
 			}
 		},
 	})

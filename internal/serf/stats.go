@@ -21,20 +21,20 @@ func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) 
 	if err != nil {
 		return nil, err
 	}
-	ours := func(section string) map[string]string { return answer.GetSections()[section].GetValues() }
+	sectionOf := func(section string) map[string]string { return answer.GetSections()[section].GetValues() }
 	stats := map[string]map[string]string{
-		"agent":          {"name": ours("agent")["name"]},
-		"runtime":        maps.Clone(ours("runtime")),
+		"agent":          {"name": sectionOf("agent")["name"]},
+		"runtime":        maps.Clone(sectionOf("runtime")),
 		"serf":           {},
-		"tags":           maps.Clone(ours("tags")),
+		"tags":           maps.Clone(sectionOf("tags")),
 		"event_handlers": {},
 	}
 	for _, name := range serfStats {
-		if value, ok := ours("gossip")[name]; ok { // agents of release 0.1 lack some statistics
+		if value, ok := sectionOf("gossip")[name]; ok { // agents of release 0.1 lack some statistics
 			stats["serf"][name] = value
 		}
 	}
-	for handler := range ours("event_handlers") {
+	for handler := range sectionOf("event_handlers") {
 		_, spec, _ := strings.Cut(handler, " ") // skip the handler number
 		filters, program, _ := strings.Cut(spec, "=")
 		for filter := range strings.SplitSeq(filters, ",") {
@@ -57,6 +57,6 @@ func (a Agent) Coordinate(ctx context.Context, node string) (*coordinate.Coordin
 	if err != nil {
 		return nil, err
 	}
-	at := answer.GetFromCoordinate()
-	return &coordinate.Coordinate{Vec: at.GetVector(), Error: at.GetError(), Height: at.GetHeight()}, nil
+	from := answer.GetFromCoordinate()
+	return &coordinate.Coordinate{Vec: from.GetVector(), Error: from.GetError(), Height: from.GetHeight()}, nil
 }

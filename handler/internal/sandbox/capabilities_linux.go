@@ -54,6 +54,6 @@ func verifyBounding() error {
 
 // holdsCapability reports whether the capability is in the effective set of this thread.
 func holdsCapability(capability int) (bool, error) {
-	held, err := confine.Capabilities()
-	return held[capability/32].Effective&(1<<(capability%32)) != 0, err
+	capabilities, err := confine.Capabilities()
+	return capabilities[capability/32].Effective&(1<<(capability%32)) != 0, err
 }

@@ -120,7 +120,7 @@ type cgroup struct {
 }
 
 // createRunGroup makes a group and sets its limits before any process is in it.
-func (c *cgroups) createRunGroup(may permissions) (*cgroup, error) {
+func (c *cgroups) createRunGroup(allowed permissions) (*cgroup, error) {
 	path, err := os.MkdirTemp(c.root, "run-")
 	if err != nil {
 		return nil, fmt.Errorf("cgroup: %w", err)
@@ -130,8 +130,8 @@ func (c *cgroups) createRunGroup(may permissions) (*cgroup, error) {
 		file  string
 		value uint64
 	}{
-		{"pids.max", may.Processes + cgroupThreads},
-		{"memory.max", memoryLimitOfRun(may, HostMemory())},
+		{"pids.max", allowed.Processes + cgroupThreads},
+		{"memory.max", memoryLimitOfRun(allowed, HostMemory())},
 		{"memory.swap.max", 0},
 	} {
 		err = c.write(path, limit.file, strconv.FormatUint(limit.value, 10))
@@ -155,12 +155,12 @@ func (c *cgroups) createRunGroup(may permissions) (*cgroup, error) {
 // memoryLimitOfRun returns the memory limit for all processes and the scratch directory of a run, in bytes. It
 // leaves a quarter of the host's memory free, unless the limit per process is higher. host is 0 if the host's
 // memory is unknown.
-func memoryLimitOfRun(may permissions, host uint64) uint64 {
-	most := cgroupMemoryFactor*may.Memory + may.Scratch
+func memoryLimitOfRun(allowed permissions, host uint64) uint64 {
+	limit := cgroupMemoryFactor*allowed.Memory + allowed.Scratch
 	if host == 0 {
-		return most
+		return limit
 	}
-	return min(most, max(may.Memory, host/4*3))
+	return min(limit, max(allowed.Memory, host/4*3))
 }
 
 // killAndRemove kills every process in the group, whatever its session, process group or parent,

@@ -102,8 +102,8 @@ func New(config Config) (*Confinement, error) {
 	} else {
 		c.cgroupErr = err
 	}
-	if most := OpenFilesAllowed(); c.permissions.OpenFiles > most {
-		report(problem.WithFix(fmt.Errorf("open-files %d: the agent itself may open %d", config.OpenFiles, most),
+	if limit := OpenFilesAllowed(); c.permissions.OpenFiles > limit {
+		report(problem.WithFix(fmt.Errorf("open-files %d: the agent itself may open %d", config.OpenFiles, limit),
 			problem.Do("LimitNOFILE={1} in its unit"), config.OpenFiles))
 	}
 	report(c.checkScratchRoot())

@@ -47,16 +47,16 @@ func runInit(spec *spec, control *os.File) error {
 		case err != nil:
 			syscall.Exit(1) // the agent notices the missing exit report
 		}
-		how := exitReport{Status: ended}
+		report := exitReport{Status: ended}
 		limit := leftoverExitWait
 		if isTerminating() {
 			limit = GraceTime // a shell may end at once, while the script that it started still cleans up
 		}
 		if awaitChildren(limit) {
-			how.Leftovers.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
+			report.Leftovers.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
-		how.Leftovers.Files, how.IsScratchFull = filesIn("."), isFileSystemFull(".")
-		_, _ = control.WriteString(endedMark + string(encodeValue(how)))
+		report.Leftovers.Files, report.IsScratchFull = filesIn("."), isFileSystemFull(".")
+		_, _ = control.WriteString(endedMark + string(encodeValue(report)))
 		syscall.Exit(0)
 	}
 }

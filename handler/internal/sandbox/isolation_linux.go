@@ -50,8 +50,8 @@ const (
 )
 
 // bestIsolation returns the strongest isolation that is possible for this account.
-func bestIsolation(who account) isolation {
-	if who.isOtherUser {
+func bestIsolation(user account) isolation {
+	if user.isOtherUser {
 		return identityUserNamespace
 	}
 	return singleUserNamespace

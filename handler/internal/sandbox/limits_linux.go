@@ -12,29 +12,29 @@ import (
 
 // HostMemory returns the total memory of this host in bytes, or 0 if it is unknown.
 func HostMemory() uint64 {
-	var now unix.Sysinfo_t
-	if unix.Sysinfo(&now) != nil {
+	var info unix.Sysinfo_t
+	if unix.Sysinfo(&info) != nil {
 		return 0
 	}
-	return uint64(now.Totalram) * uint64(now.Unit)
+	return uint64(info.Totalram) * uint64(info.Unit)
 }
 
 // OpenFilesAllowed returns this process's hard limit on open files. No program can get a higher limit.
 func OpenFilesAllowed() uint64 {
-	var now unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &now) != nil {
+	var rlimit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &rlimit) != nil {
 		return unix.RLIM_INFINITY
 	}
-	return now.Max
+	return rlimit.Max
 }
 
 // processorSeconds returns the maximum CPU time that a run can use within timeout if its threads occupy all
 // processors. It adds two seconds for a fractional timeout and for the startup of the shim.
 func processorSeconds(timeout time.Duration) uint64 {
 	processors := runtime.NumCPU()
-	var now unix.CPUSet
-	if unix.SchedGetaffinity(0, &now) == nil {
-		processors = max(processors, now.Count()) // a virtual machine may gain processors while the agent runs
+	var cpus unix.CPUSet
+	if unix.SchedGetaffinity(0, &cpus) == nil {
+		processors = max(processors, cpus.Count()) // a virtual machine may gain processors while the agent runs
 	}
 	return (uint64(timeout/time.Second) + 2) * uint64(processors)
 }
@@ -95,13 +95,13 @@ func setLastLimits(spec *spec) error {
 // maps two new steps and leaves 3 MiB free. The pages are never touched and use no physical memory.
 func growHeap() { runtime.KeepAlive(make([]byte, 5<<20)) }
 
-// lowerLimit sets the soft and the hard limit of a resource to most, or to the current hard limit if that is
+// lowerLimit sets the soft and the hard limit of a resource to limit, or to the current hard limit if that is
 // lower.
-func lowerLimit(resource int, most uint64) error {
-	var now unix.Rlimit
-	if err := unix.Getrlimit(resource, &now); err != nil {
+func lowerLimit(resource int, limit uint64) error {
+	var rlimit unix.Rlimit
+	if err := unix.Getrlimit(resource, &rlimit); err != nil {
 		return err
 	}
-	most = min(most, now.Max)
-	return unix.Setrlimit(resource, &unix.Rlimit{Cur: most, Max: most})
+	limit = min(limit, rlimit.Max)
+	return unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit})
 }

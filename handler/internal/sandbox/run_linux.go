@@ -190,19 +190,19 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 // exits.
 func (s *shim) readReport(first string) (string, error) {
 	control := s.pipes.control.agentEnd
-	said := make([]byte, maxStatusSize)
-	n, listener, err := receiveStatus(control, said)
+	status := make([]byte, maxStatusSize)
+	n, listener, err := receiveStatus(control, status)
 	if listener != nil {
 		s.refusals = startSocketRefuser(listener)
 	}
 	var rest []byte
-	if err == nil && (first == "" || string(said[:n]) != first) {
+	if err == nil && (first == "" || string(status[:n]) != first) {
 		rest, err = io.ReadAll(io.LimitReader(control, maxStatusSize))
 	}
 	if err == io.EOF || errors.Is(err, syscall.ECONNRESET) {
 		err = nil // the shim has exited; ECONNRESET means that it left a byte unread
 	}
-	return string(said[:n]) + string(rest), err
+	return string(status[:n]) + string(rest), err
 }
 
 // readExit sets the outcome in r from the shim's status text and wait status. The program has started only if the shim

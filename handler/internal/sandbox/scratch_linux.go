@@ -28,12 +28,12 @@ const scratchNamePrefix = "secgossip-run-"
 // scratchRemovalTimeout limits the time to remove one scratch directory, because a program can leave very many files.
 const scratchRemovalTimeout = 10 * time.Second
 
-func newScratch(root string, who account) (*scratch, error) {
+func newScratch(root string, user account) (*scratch, error) {
 	top, err := os.MkdirTemp(root, scratchNamePrefix)
 	if err != nil {
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
-	s := &scratch{top: top, work: filepath.Join(top, "work"), program: filepath.Join(top, "program"), account: who}
+	s := &scratch{top: top, work: filepath.Join(top, "work"), program: filepath.Join(top, "program"), account: user}
 	if s.lock, err = lockFolder(unix.AT_FDCWD, top); err == nil {
 		err = s.makeScratchFolders()
 	}

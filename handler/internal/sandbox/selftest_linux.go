@@ -89,26 +89,26 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	if err != nil {
 		return nil, err
 	}
-	what := selfTestPlan{
+	plan := selfTestPlan{
 		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths,
 		Restrict: len(c.readablePaths) > 0 && !isAboveAnyPath(c.scratchRoot, c.readableRoots()),
 		Port:     port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser,
 		Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
-	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)
-	what.Permissions.Processes = max(what.Permissions.Processes, selfTestProcesses)
+	plan.Permissions.Memory = max(plan.Permissions.Memory, selfTestMemory)
+	plan.Permissions.Processes = max(plan.Permissions.Processes, selfTestProcesses)
 
 	ctx, cancel := context.WithTimeout(context.Background(), selfTestTimeout)
 	defer cancel()
 	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *shim) error {
-		r.spec.Permissions = what.Permissions
+		r.spec.Permissions = plan.Permissions
 		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTimeout.Seconds()))
 		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
-		what.Namespaces = r.spec.Namespaces
-		if what.OutsideDir, err = r.dir.makeOutsideFolder(); err != nil {
+		plan.Namespaces = r.spec.Namespaces
+		if plan.OutsideDir, err = r.dir.makeOutsideFolder(); err != nil {
 			return err
 		}
-		if r.stdin, err = json.Marshal(what); err == nil && spoil != nil {
+		if r.stdin, err = json.Marshal(plan); err == nil && spoil != nil {
 			spoil(r)
 		}
 		return err

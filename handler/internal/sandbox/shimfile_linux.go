@@ -82,8 +82,8 @@ func openChecked(path, sum string) (*checkedFile, error) {
 // isUnchanged reports whether the file was not modified since the check. For example, scp overwrites a file
 // in place.
 func (c *checkedFile) isUnchanged() bool {
-	now, err := versionOf(c.file)
-	return err == nil && now == c.version
+	current, err := versionOf(c.file)
+	return err == nil && current == c.version
 }
 
 func versionOf(file *os.File) (fileVersion, error) {

@@ -65,7 +65,7 @@ func (p process) signal(signal syscall.Signal) {
 		return
 	}
 	defer handle.Release()
-	if now, ok := readProcess(p.pid); ok && now.startTime == p.startTime {
+	if current, ok := readProcess(p.pid); ok && current.startTime == p.startTime {
 		_ = handle.Signal(signal) // the process may have exited
 	}
 }

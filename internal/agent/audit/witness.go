@@ -27,7 +27,7 @@ func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	about := fmt.Appendf(nil, `"what":%q,"by":%q,`, witnessAction, node)
+	marker := fmt.Appendf(nil, `"what":%q,"by":%q,`, witnessAction, node)
 	var heads []Head
 	for _, name := range slices.Backward(names) {
 		content, err := os.ReadFile(filepath.Join(dir, name))
@@ -36,7 +36,7 @@ func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 		}
 		var here []Head
 		for line := range bytes.Lines(content) {
-			if !bytes.Contains(line, about) {
+			if !bytes.Contains(line, marker) {
 				continue
 			}
 			if r, _, _, err := parseRecord(line); err == nil && r.Witness != nil && r.Actor == node {
@@ -67,18 +67,20 @@ func DecodeHeads(text []byte) (heads []Head, err error) {
 // first record that may be missing or altered, or nil if all heads match.
 func CompareWithWitnesses(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
 	var first *ChainError
-	for who, heads := range witnessed {
+	for witness, heads := range witnessed {
 		good := uint64(0)
 		for _, head := range heads {
 			hash, kept := hashes[head.Number]
 			switch {
 			case head.Number > last:
 				first = earlierError(first,
-					&ChainError{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
+					&ChainError{
+						last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", witness, head.Number),
+					})
 			case kept && hash != head.Hash:
 				first = earlierError(first, &ChainError{
 					good + 1, fmt.Sprintf("a record from here to record %d differs from the version that %s has seen",
-						head.Number, who),
+						head.Number, witness),
 				})
 			case kept:
 				good = max(good, head.Number)

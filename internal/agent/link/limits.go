@@ -70,12 +70,12 @@ func CheckSettings(text []byte) error {
 
 // TruncateText returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the
 // link.
-func TruncateText(text string, most int) string {
+func TruncateText(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "?")
-	if len(text) <= most {
+	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "")
+	return strings.ToValidUTF8(text[:limit], "")
 }
 
 // TruncateNames truncates list to MaxHandlers entries, and each entry to MaxName bytes.

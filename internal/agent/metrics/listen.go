@@ -21,15 +21,15 @@ var discardLog = log.New(io.Discard, "", 0)
 const maxSocketPath = 107
 
 func parseAddrPort(s string) (netip.AddrPort, error) {
-	at, err := netip.ParseAddrPort(s)
+	addr, err := netip.ParseAddrPort(s)
 	switch {
 	case err != nil:
 		return netip.AddrPort{}, fmt.Errorf("%q: want ADDRESS:PORT, such as 127.0.0.1:7374, or unix:PATH", s)
-	case at.Addr().IsUnspecified():
+	case addr.Addr().IsUnspecified():
 		return netip.AddrPort{}, fmt.Errorf(
 			"%q: everyone who reaches the port can read it; name one address, 127.0.0.1 for this host alone", s)
 	}
-	return at, nil
+	return addr, nil
 }
 
 // Listen listens on an address from ParseAddr. It replaces a stale Unix socket that a killed agent has left.

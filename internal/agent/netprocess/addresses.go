@@ -35,13 +35,13 @@ func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 // startup is cancelled.
 func (p *process) awaitAddress(options startOptions, setting, address string, listen func() error) error {
 	wait := &link.WaitNotice{Setting: setting, Address: address}
-	said := false
+	hasLogged := false
 	var since time.Time // when the port was first found in use
 	for {
 		err := listen()
 		taken := isPortInUse(err)
 		if !taken && !isAddressMissing(err) {
-			if said && err == nil {
+			if hasLogged && err == nil {
 				p.dispatcher.setWaitReason("")
 				p.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 			}
@@ -54,8 +54,8 @@ func (p *process) awaitAddress(options startOptions, setting, address string, li
 		} else if time.Since(since) >= options.portTimeout {
 			return err
 		}
-		if !said || wait.IsInUse != taken {
-			said, wait.IsInUse = true, taken
+		if !hasLogged || wait.IsInUse != taken {
+			hasLogged, wait.IsInUse = true, taken
 			p.dispatcher.setWaitReason(waitText(wait))
 			p.runner.reportWait(wait)
 		}
@@ -189,28 +189,28 @@ func (l *deferredListener) Addr() net.Addr {
 
 // explainListenError converts an error from opening a listener, and adds a hint if the port is in use or privileged.
 // The result wraps link.ErrSetup, unless the port is in use or startup was cancelled.
-func explainListenError(flag string, at netip.AddrPort, err error) error {
+func explainListenError(flag string, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrStartCanceled):
 		return err
 	case isPortInUse(err):
-		return portInUseError(flag, at)
+		return portInUseError(flag, addr)
 	case errors.Is(err, fs.ErrPermission):
-		err = portDeniedError(flag, at, err)
+		err = portDeniedError(flag, addr, err)
 	}
 	return fmt.Errorf("%w: %w", link.ErrSetup, err)
 }
 
-func portInUseError(flag string, at netip.AddrPort) *homedir.Problem {
+func portInUseError(flag string, addr netip.AddrPort) *homedir.Problem {
 	return &homedir.Problem{
-		Err:  fmt.Errorf("address %s is already in use%.0w", at, syscall.EADDRINUSE),
+		Err:  fmt.Errorf("address %s is already in use%.0w", addr, syscall.EADDRINUSE),
 		Next: fmt.Sprintf("another agent may be running here; stop it, or name another address by --%s", flag),
 	}
 }
 
-func portDeniedError(flag string, at netip.AddrPort, err error) error {
+func portDeniedError(flag string, addr netip.AddrPort, err error) error {
 	return &homedir.Problem{
-		Err:  fmt.Errorf("address %s: %w", at, err),
-		Next: fmt.Sprintf("the agent drops root privileges before it listens: name a port from 1024 on by --%s, or allow that port for all users: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, at.Port()),
+		Err:  fmt.Errorf("address %s: %w", addr, err),
+		Next: fmt.Sprintf("the agent drops root privileges before it listens: name a port from 1024 on by --%s, or allow that port for all users: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, addr.Port()),
 	}
 }

@@ -106,8 +106,10 @@ var unauditedPrefixes = []string{
 // auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty
 // if that is unknown. An allowed call without a target is not recorded if its method matches unauditedPrefixes.
 func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
-	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
-	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: target, Detail: "from " + r.Source}
+	method := r.What[strings.LastIndexByte(r.What, '/')+1:]
+	record := audit.Record{
+		Action: method, Actor: string(r.Who), Token: r.Token, Name: target, Detail: "from " + r.Source,
+	}
 	if r.Verdict != rpcauth.Allowed {
 		if record.Result = string(r.Verdict) + ": " + r.Reason; r.Skipped > 0 {
 			record.Result += fmt.Sprintf(", and %d more", r.Skipped)
@@ -116,7 +118,7 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 		return
 	}
 	for _, prefix := range unauditedPrefixes {
-		if target == "" && strings.HasPrefix(what, prefix) {
+		if target == "" && strings.HasPrefix(method, prefix) {
 			return
 		}
 	}
@@ -126,7 +128,7 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 // auditEventOrQuery records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
 // auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the
 // size of the batch and id belongs to the first event.
-func (a *auditor) auditEventOrQuery(what string, client caller, name string, id [16]byte, count int, origin string) {
+func (a *auditor) auditEventOrQuery(action string, client caller, name string, id [16]byte, count int, origin string) {
 	if a.log == nil {
 		return
 	}
@@ -134,20 +136,20 @@ func (a *auditor) auditEventOrQuery(what string, client caller, name string, id 
 	if len(a.counts) == 0 {
 		time.AfterFunc(time.Second, a.flushCounts)
 	}
-	its := a.counts[client]
-	full := its.records == maxRecordsPerClient
+	counts := a.counts[client]
+	full := counts.records == maxRecordsPerClient
 	if full {
-		its.unrecordedEvents += count
+		counts.unrecordedEvents += count
 	} else {
-		its.records++
+		counts.records++
 	}
-	a.counts[client] = its
+	a.counts[client] = counts
 	a.mu.Unlock()
 	if full {
 		return
 	}
 	record := audit.Record{
-		Action: what, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:]),
+		Action: action, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:]),
 	}
 	if count > 1 {
 		record.Count = count
@@ -164,11 +166,11 @@ func (a *auditor) flushCounts() {
 	ended := a.counts
 	a.counts = make(map[caller]recordCount)
 	a.mu.Unlock()
-	for client, its := range ended {
-		if its.unrecordedEvents > 0 {
+	for client, counts := range ended {
+		if counts.unrecordedEvents > 0 {
 			a.addRecord(audit.Record{
 				Action: "event", Actor: client.name, Token: client.token,
-				Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents,
+				Detail: fmt.Sprintf("%d more within a second", counts.unrecordedEvents), Count: counts.unrecordedEvents,
 			})
 		}
 	}
@@ -200,10 +202,10 @@ func (a *auditor) announceHeadLoop(ctx context.Context, node *secgossip.Node) {
 		case <-ticker.C:
 		}
 		a.mu.Lock()
-		news := a.hasNewRecords
+		hasNewRecords := a.hasNewRecords
 		a.hasNewRecords = false
 		a.mu.Unlock()
-		if head := a.auditHead(); news && head.Number > 0 {
+		if head := a.auditHead(); hasNewRecords && head.Number > 0 {
 			node.ShowAudit(head.Number, head.Hash)
 		}
 	}

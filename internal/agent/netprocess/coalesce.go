@@ -121,9 +121,9 @@ type memberChange struct {
 	hasUpdate bool // a member-update was merged into this event
 }
 
-func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
+func newMemberCoalescer(emit func(kind string, members []secgossip.Member)) *memberCoalescer {
 	c := &memberCoalescer{
-		emit: tell, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string),
+		emit: emit, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string),
 	}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
@@ -198,8 +198,8 @@ const (
 	maxPendingBytes  = 4 << 20
 )
 
-func newEventCoalescer(tell, leftOut func(secgossip.Event)) *eventCoalescer {
-	c := &eventCoalescer{emit: tell, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
+func newEventCoalescer(emit, leftOut func(secgossip.Event)) *eventCoalescer {
+	c := &eventCoalescer{emit: emit, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }

@@ -30,8 +30,8 @@ func (c *callDispatcher) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	why := "the agent is not running yet"
-	if said := c.waitReason.Load(); said != nil && *said != "" {
-		why = *said
+	if reason := c.waitReason.Load(); reason != nil && *reason != "" {
+		why = *reason
 	}
 	rpc.Refuse(w, r, rpcauth.Verdict(connect.CodeUnavailable.String()), why)
 }

@@ -59,11 +59,11 @@ func (s *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
 	return true
 }
 
-func (s *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
+func (s *enrollServer) serveEnrollee(conn *tls.Conn, invitation link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
 	return enroll.Serve(conn, v, s.process.identity.Trust, time.Now(),
 		func(request *enroll.Request) (*enroll.Answer, error) {
-			return s.answerRequest(request, guest, source, local)
+			return s.answerRequest(request, invitation, source, local)
 		}, s.preambleSecret)
 }
 
@@ -78,17 +78,18 @@ func (s *enrollServer) preambleSecret() ([]byte, error) {
 // answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
 // request is granted, it adds the addresses that the enrollee should contact.
 func (s *enrollServer) answerRequest(
-	request *enroll.Request, guest link.Invitation, source, local net.Addr,
+	request *enroll.Request, invitation link.Invitation, source, local net.Addr,
 ) (*enroll.Answer, error) {
 	a := s.process
 	inUse := ""
-	if guest.Hosts > 0 {
-		guest.Name = string(request.Name)
+	if invitation.Hosts > 0 {
+		invitation.Name = string(request.Name)
 	}
-	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.SigningKey {
-		inUse = service.NameConflictReason(holder, guest.MayReplace)
+	if holder, taken := a.node.Holder(invitation.Name); taken &&
+		!invitation.Client && holder.Key != request.SigningKey {
+		inUse = service.NameConflictReason(holder, invitation.MayReplace)
 	}
-	if guest.Client || guest.Hosts > 0 {
+	if invitation.Client || invitation.Hosts > 0 {
 		// Another keeper may have enrolled this name in the meantime. Update the list, so that the runner can
 		// detect that.
 		if _, _, err := a.syncEnrollments(a.ctx); err != nil {
@@ -103,12 +104,12 @@ func (s *enrollServer) answerRequest(
 	if err != nil {
 		return nil, err
 	}
-	record := audit.Record{Action: "enroll", Name: guest.Name, Detail: "from " + source.String()}
+	record := audit.Record{Action: "enroll", Name: invitation.Name, Detail: "from " + source.String()}
 	defer func() { a.audits.addRecord(record) }()
 	switch answer.Refusal {
 	case enroll.Granted:
-		a.logger.Info("invited host enrolled", "subject", guest.Name, "source", source.String())
-		if guest.Client {
+		a.logger.Info("invited host enrolled", "subject", invitation.Name, "source", source.String())
+		if invitation.Client {
 			answer.Join = a.rpcAddressesFor(local)
 		} else {
 			met := a.liveAddresses() // includes other members, in case this node is down
@@ -116,14 +117,14 @@ func (s *enrollServer) answerRequest(
 		}
 	case enroll.Used:
 		record.Result = "the invitation was used already, " + answer.Detail
-		a.warnInvitationReused(guest.Name, source, a.node.Revocations)
+		a.warnInvitationReused(invitation.Name, source, a.node.Revocations)
 	case enroll.Full:
 		record.Result = "the invitation has served all its hosts"
-		a.warnInvitationExhausted(guest, source)
+		a.warnInvitationExhausted(invitation, source)
 	default:
 		record.Result = answer.Detail
 		a.logger.Warn("an invited host was refused", "subject",
-			guest.Name, "source", source.String(), "reason", answer.Detail)
+			invitation.Name, "source", source.String(), "reason", answer.Detail)
 	}
 	return answer, nil
 }
@@ -131,27 +132,28 @@ func (s *enrollServer) answerRequest(
 // rpcAddressesFor returns the RPC address for an enrolling client that reached the gossip port at the address
 // local. It returns nil if that RPC address would be reachable only from this host.
 func (p *process) rpcAddressesFor(local net.Addr) []string {
-	at := p.settings.RPC
-	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
-		at = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), at.Port())
+	addr := p.settings.RPC
+	if tcp, ok := local.(*net.TCPAddr); ok && addr.Addr().IsUnspecified() {
+		addr = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), addr.Port())
 	}
-	if at.Addr().IsLoopback() || at.Addr().IsUnspecified() {
+	if addr.Addr().IsLoopback() || addr.Addr().IsUnspecified() {
 		return nil
 	}
-	return []string{at.String()}
+	return []string{addr.String()}
 }
 
 // warnInvitationExhausted reports that more hosts have presented an invitation than it allows. One of the
 // enrolled hosts may belong to an attacker.
-func (p *process) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
-	id := rpcauth.InvitationName(guest.Host)
+func (p *process) warnInvitationExhausted(invitation link.Invitation, source net.Addr) {
+	id := rpcauth.InvitationName(invitation.Host)
 	// The host chooses its name, so a name that a member already has must not end the warning.
-	_, isTaken := p.node.Member(guest.Name)
+	_, isTaken := p.node.Member(invitation.Name)
 	hasJoined := func() bool {
-		_, isMember := p.node.Member(guest.Name)
+		_, isMember := p.node.Member(invitation.Name)
 		return isMember && !isTaken
 	}
-	p.warnOfInvitation(string(id), hasJoined, problem.InvitationExhausted.New(id, guest.Hosts, guest.Name, source))
+	p.warnOfInvitation(string(id), hasJoined,
+		problem.InvitationExhausted.New(id, invitation.Hosts, invitation.Name, source))
 }
 
 // warnInvitationReused reports that a second host has presented a single-use invitation, which means that the

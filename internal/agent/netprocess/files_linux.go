@@ -48,11 +48,11 @@ func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder 
 		write = llsyscall.AccessFSReadFile | llsyscall.AccessFSWriteFile
 		serve = llsyscall.AccessFSMakeSock | llsyscall.AccessFSRemoveFile
 	)
-	at, dir := homeAndStatePaths(order)
+	home, dir := homeAndStatePaths(order)
 	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	dirs, files := systemPaths(at, order.SwitchUser)
+	dirs, files := systemPaths(home, order.SwitchUser)
 	rules := []landlock.Rule{
 		policy.AllowAccess(put, filepath.Join(string(dir), "node")),
 		policy.AllowAccess(put|look, dir.State()),
@@ -79,13 +79,13 @@ func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder 
 //
 // If the home is in /etc and the process has not switched users, access to /etc would expose the home's
 // files. In that case systemPaths lists single files.
-func systemPaths(at homedir.Home, switched bool) (dirs, files []string) {
+func systemPaths(home homedir.Home, switched bool) (dirs, files []string) {
 	dirs = []string{"/usr/share/zoneinfo", "/sys/fs/cgroup"}
 	folder := linkTargetFolder("/etc/resolv.conf")
 	if len(folder) > len("/") && !strings.HasPrefix(folder+"/", "/etc/") {
 		dirs = append(dirs, folder)
 	}
-	if switched || !at.InEtc() {
+	if switched || !home.InEtc() {
 		return append(dirs, "/etc"), nil
 	}
 	for _, name := range []string{

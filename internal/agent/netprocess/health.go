@@ -18,14 +18,14 @@ const (
 // stops.
 func (p *process) reportHealth(l *link.Link) {
 	var last *link.Health
-	var told time.Time
+	var lastReport time.Time
 	for range pace.TickFromNow(p.ctx, healthCheckInterval) {
-		if now := p.healthReport(); last == nil || now.AliveCount != last.AliveCount ||
-			!slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
-			if l.Send(now) != nil {
+		if report := p.healthReport(); last == nil || report.AliveCount != last.AliveCount ||
+			!slices.Equal(report.Problems, last.Problems) || time.Since(lastReport) >= healthReportInterval {
+			if l.Send(report) != nil {
 				return // the runner is gone, and this process is about to end
 			}
-			last, told = now, time.Now()
+			last, lastReport = report, time.Now()
 		}
 	}
 }

@@ -14,11 +14,12 @@ import (
 // an open invitation for the same names. An eviction at another keeper cannot report the invitation.
 func (p *process) closedInvitationProblems() (all []problem.Problem) {
 	pending := service.PendingInvitations(p.runner.Invitations(), p.identity.Trust, time.Now())
-	for _, one := range pending {
-		isOpen := func(other link.Invitation) bool { return other.Name == one.Name && other.ClosedReason == "" }
-		if one.Hosts > 0 && !slices.ContainsFunc(pending, isOpen) {
-			id := rpcauth.InvitationName(one.Host)
-			all = append(all, problem.InvitationClosed.New(id, one.Name, one.ClosedReason, one.Hosts))
+	for _, invitation := range pending {
+		isOpen := func(other link.Invitation) bool { return other.Name == invitation.Name && other.ClosedReason == "" }
+		if invitation.Hosts > 0 && !slices.ContainsFunc(pending, isOpen) {
+			id := rpcauth.InvitationName(invitation.Host)
+			all = append(all,
+				problem.InvitationClosed.New(id, invitation.Name, invitation.ClosedReason, invitation.Hosts))
 		}
 	}
 	return all

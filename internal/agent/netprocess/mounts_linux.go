@@ -19,7 +19,7 @@ import (
 func mountFiles(policy confine.Policy, order *link.StartConfig, socketFolder string) error {
 	defer unix.Umask(unix.Umask(0)) // the unprivileged user needs access to the new folders
 	// Use the real paths, because the inherited descriptors refer to mounts in the host's namespace.
-	at, dir := homedir.Home(order.Home), homedir.StateDir(order.StateDir)
+	home, dir := homedir.Home(order.Home), homedir.StateDir(order.StateDir)
 	own := fmt.Sprintf("/proc/%d", os.Getpid())
 	type mount struct {
 		source, path string
@@ -33,7 +33,7 @@ func mountFiles(policy confine.Policy, order *link.StartConfig, socketFolder str
 		{own, own, true}, // in a cgo build, package psx lists the threads here
 		{socketFolder, socketFolder, true},
 	}
-	readable, _ := systemPaths(at, true)
+	readable, _ := systemPaths(home, true)
 	for _, path := range readable {
 		mounts = append(mounts, mount{path, path, false})
 	}

@@ -64,16 +64,16 @@ func (d *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	for _, e := range d.node.Endpoints() {
 		addrs = append(addrs, e.Addr())
 	}
-	theirs, err := net.InterfaceAddrs()
+	localAddrs, err := net.InterfaceAddrs()
 	index := 0
 	if neighbours.Iface != nil {
 		index = neighbours.Iface.Index
-		theirs, err = neighbours.Iface.Addrs()
+		localAddrs, err = neighbours.Iface.Addrs()
 	}
 	if err != nil {
 		return err
 	}
-	as := fmt.Sprint(addrs, index, theirs)
+	as := fmt.Sprint(addrs, index, localAddrs)
 	if d.announcement != nil && d.announcedAddrs == as {
 		return nil
 	}
@@ -125,8 +125,8 @@ func (p *process) liveAddresses() (addresses []string) {
 			all = append(all, m.Endpoint)
 		}
 	}
-	for _, at := range all {
-		addresses = append(addresses, at.String())
+	for _, addr := range all {
+		addresses = append(addresses, addr.String())
 	}
 	return addresses
 }

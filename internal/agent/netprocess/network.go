@@ -114,11 +114,11 @@ const (
 
 // homeAndStatePaths returns the paths through which this process reaches the home and the state directory.
 func homeAndStatePaths(order *link.StartConfig) (homedir.Home, homedir.StateDir) {
-	at, dir := homedir.Home(order.Home), homedir.StateDir(order.StateDir)
+	home, dir := homedir.Home(order.Home), homedir.StateDir(order.StateDir)
 	switch {
 	case !order.SwitchUser:
-		return at, dir
-	case dir == at.DefaultStateDir():
+		return home, dir
+	case dir == home.DefaultStateDir():
 		return homePath, homedir.Home(homePath).DefaultStateDir()
 	}
 	return homePath, stateDirPath
@@ -130,11 +130,11 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 	if err != nil {
 		return err
 	}
-	at, stateDir := homeAndStatePaths(order)
+	home, stateDir := homeAndStatePaths(order)
 	if order.SendsNameServers {
 		net.DefaultResolver = &net.Resolver{Dial: c.servers.dialNameServer}
 	}
-	p, err := startProcess(at, settings, c.runner, startOptions{
+	p, err := startProcess(home, settings, c.runner, startOptions{
 		ctx:         c.startup,
 		portTimeout: link.InUseTimeout,
 		confine:     newConfineFunc(order),

@@ -19,15 +19,18 @@ import (
 
 // observer forwards the events of the gossip node to the runner and to client streams.
 type observer struct {
-	runner        *runnerClient
-	hub           *service.Hub
-	logger        *slog.Logger
-	nowFunc       func() time.Time
-	audits        *auditor
-	rootState     func([]byte) ([]byte, error)                                          // answers rpcauth.RootQuery
-	answerBuiltin func(q secgossip.Query, answer func(question []byte) ([]byte, error)) // answers a built-in query in the background
-	members       *memberCoalescer                                                      // if nil, member events are delivered immediately
-	events        *eventCoalescer                                                       // if nil, user events are delivered immediately
+	runner    *runnerClient
+	hub       *service.Hub
+	logger    *slog.Logger
+	nowFunc   func() time.Time
+	audits    *auditor
+	rootState func([]byte) ([]byte, error) // answers rpcauth.RootQuery
+	// answers a built-in query in the background
+	answerBuiltin func(q secgossip.Query, answer func(question []byte) ([]byte, error))
+	// if nil, member events are delivered immediately
+	members *memberCoalescer
+	// if nil, user events are delivered immediately
+	events *eventCoalescer
 
 	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
 
@@ -40,7 +43,8 @@ func (o *observer) startCoalescing() {
 	o.events = newEventCoalescer(o.deliverUserEvent, func(e secgossip.Event) {
 		o.coalescedEvents.Add(1)
 		o.logDeliveryError(o.runner.sendEvent(e, true))
-		o.logger.Debug("event replaced by a later one of the same name", "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]))
+		o.logger.Debug("event replaced by a later one of the same name",
+			"event", e.Name, "event_id", hex.EncodeToString(e.ID[:]))
 	})
 }
 
@@ -79,8 +83,8 @@ func markGoneMembers(members []secgossip.Member, find func(name string) (secgoss
 		if m.State != secgossip.StateAway {
 			continue
 		}
-		if now, _ := find(m.Name); now.State == secgossip.StateGone {
-			members[i].State = now.State
+		if current, _ := find(m.Name); current.State == secgossip.StateGone {
+			members[i].State = current.State
 		}
 	}
 }
@@ -88,7 +92,9 @@ func markGoneMembers(members []secgossip.Member, find func(name string) (secgoss
 // EpochEvent implements secgossip.Observer.
 func (o *observer) EpochEvent(e secgossip.EpochEvent) {
 	o.logger.Info("epoch event", "event", string(e.Action), "epoch", e.Number, "reason", e.Reason)
-	o.audits.addRecord(audit.Record{Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number), Detail: e.Reason})
+	o.audits.addRecord(audit.Record{
+		Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number), Detail: e.Reason,
+	})
 	o.logDeliveryError(o.runner.sendEpoch(e))
 	o.hub.PublishEpochEvent(o.nowFunc(), e)
 }
@@ -101,7 +107,8 @@ func (o *observer) UserEvent(e secgossip.Event) {
 		log = log.With("count", len(all)) // a signed batch; the logged ID belongs to its first event
 	}
 	by := caller{e.Principal, hex.EncodeToString(e.TokenID[:])}
-	log.Info(rpc.LogUserEvent, "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]), "principal", by.name, "token", by.token)
+	log.Info(rpc.LogUserEvent, "event", e.Name, "event_id",
+		hex.EncodeToString(e.ID[:]), "principal", by.name, "token", by.token)
 	o.audits.auditEventOrQuery("event", by, e.Name, e.ID, len(all), e.Origin)
 	last := all[len(all)-1]
 	o.runner.latestEvents.note(last.Name, last.LTime, last.Payload)
@@ -118,8 +125,8 @@ func (o *observer) UserEvent(e secgossip.Event) {
 // deliverUserEvent sends a user event to the runner and to streams.
 func (o *observer) deliverUserEvent(e secgossip.Event) {
 	o.logDeliveryError(o.runner.sendEvent(e, false))
-	for _, one := range e.Each() {
-		o.hub.PublishUserEvent(o.nowFunc(), one)
+	for _, event := range e.Each() {
+		o.hub.PublishUserEvent(o.nowFunc(), event)
 	}
 }
 
@@ -145,7 +152,8 @@ func (o *observer) Query(q secgossip.Query) {
 	}
 	by := caller{q.Principal, hex.EncodeToString(q.TokenID[:])}
 	o.audits.auditEventOrQuery("query", by, q.Name, q.ID, 1, q.Origin)
-	o.logger.Info(rpc.LogQuery, "query", q.Name, "event_id", hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
+	o.logger.Info(rpc.LogQuery, "query", q.Name, "event_id",
+		hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
 	o.hub.PublishQuery(o.nowFunc(), q)
 	o.logDeliveryError(o.runner.sendQuery(q))
 }

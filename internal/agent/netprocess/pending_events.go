@@ -43,7 +43,7 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 // applyProgress stores the outcomes, and then acknowledges the events whose handlers have begun.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
 	for _, reported := range m.Outcomes {
-		r.outcomes.Change(reported.Event, func(now *outcome.Outcome) { *now = reported.Now })
+		r.outcomes.Change(reported.Event, func(o *outcome.Outcome) { *o = reported.Now })
 	}
 	if len(m.BegunEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
@@ -76,8 +76,8 @@ func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
 func (r *runnerClient) setAcknowledger(acknowledged func(keys ...[16]byte)) {
 	d := &r.pendingEvents
 	d.mu.Lock()
-	early := d.earlyKeys
+	earlyKeys := d.earlyKeys
 	d.onAcknowledged, d.earlyKeys = acknowledged, nil
 	d.mu.Unlock()
-	acknowledged(early...)
+	acknowledged(earlyKeys...)
 }

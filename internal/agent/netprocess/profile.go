@@ -19,7 +19,7 @@ func (p *process) chooseProfile() secgossip.Profile {
 		return s.Profile
 	}
 	saved := secgossip.ReadSavedState(p.stateDir.State(), p.identity.Trust, time.Now())
-	if at, _, ok := saved.Holder(p.identity.Identity.Name); ok && !at.Addr().IsLoopback() {
+	if endpoint, _, ok := saved.Holder(p.identity.Identity.Name); ok && !endpoint.Addr().IsLoopback() {
 		return ""
 	}
 	return profileOfTargets(slices.Concat(s.Join, s.RetryJoin))

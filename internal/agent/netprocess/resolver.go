@@ -17,8 +17,8 @@ type nameServers struct {
 // dialNameServer is a Dial function for net.Resolver. If address is not among the runner's name servers, this
 // process cannot read the current resolv.conf. It then connects to the runner's servers in round-robin order.
 func (s *nameServers) dialNameServer(ctx context.Context, network, address string) (net.Conn, error) {
-	if told := s.addresses.Load(); told != nil && len(*told) > 0 && !slices.Contains(*told, address) {
-		address = (*told)[int(s.nextIndex.Add(1)-1)%len(*told)]
+	if servers := s.addresses.Load(); servers != nil && len(*servers) > 0 && !slices.Contains(*servers, address) {
+		address = (*servers)[int(s.nextIndex.Add(1)-1)%len(*servers)]
 	}
 	return new(net.Dialer).DialContext(ctx, network, address)
 }

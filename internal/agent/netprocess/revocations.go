@@ -10,8 +10,8 @@ import (
 )
 
 // handleRevocations records new revocations in the audit log, and sends them to the runner.
-func (p *process) handleRevocations(news []secgossip.Revocation) {
-	for _, revocation := range news {
+func (p *process) handleRevocations(revocations []secgossip.Revocation) {
+	for _, revocation := range revocations {
 		kind := pki.KindNode
 		if revocation.Client {
 			kind = pki.KindClient

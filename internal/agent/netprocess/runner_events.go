@@ -73,7 +73,7 @@ func (r *runnerClient) noteMissed(e secgossip.Event) bool {
 	if !r.wantsEvent(e.Name) {
 		return false
 	}
-	r.outcomes.Change(e.ID, func(now *outcome.Outcome) { now.MissedCount = 1 })
+	r.outcomes.Change(e.ID, func(o *outcome.Outcome) { o.MissedCount = 1 })
 	return true
 }
 

@@ -103,15 +103,15 @@ func (s *trustSender) sendIssuersLocked(l *link.Link) error {
 }
 
 func (s *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) error {
-	var news []*link.Revocation
+	var newRevocations []*link.Revocation
 	current := make(map[[sha256.Size]byte]bool)
 	for pair := range slices.Chunk(revocations, 2) {
 		digest := sha256.Sum256(pair[0])
 		if current[digest] = true; !s.sentRevocations[digest] {
-			news = append(news, &link.Revocation{Statement: pair[0], Credential: pair[1]})
+			newRevocations = append(newRevocations, &link.Revocation{Statement: pair[0], Credential: pair[1]})
 		}
 	}
-	if len(news) > 0 {
+	if len(newRevocations) > 0 {
 		// These identities come first, because a revoked keeper may have issued the signer of a later revocation.
 		for part := range slices.Chunk(s.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
 			if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
@@ -119,7 +119,7 @@ func (s *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) 
 			}
 		}
 	}
-	for _, revocation := range news {
+	for _, revocation := range newRevocations {
 		if err := l.Send(revocation); err != nil {
 			return err
 		}

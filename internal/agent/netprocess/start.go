@@ -47,7 +47,7 @@ type startOptions struct {
 // The caller must hold the lock of the home. An error wraps link.ErrSetup if a restart with the same settings
 // and home would fail again.
 func startProcess(
-	at homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer,
+	home homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer,
 ) (*process, error) {
 	if err := keyring.Harden(maxLockedBuffers); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
@@ -55,7 +55,7 @@ func startProcess(
 	gate := &logs.Gate{Output: log}
 	p := &process{
 		settings:       settings,
-		stateDir:       cmp.Or(options.stateDir, at.DefaultStateDir()),
+		stateDir:       cmp.Or(options.stateDir, home.DefaultStateDir()),
 		options:        options,
 		runner:         runner,
 		tags:           newTags(settings.Tags, runner),
@@ -71,7 +71,7 @@ func startProcess(
 	p.logger = slog.New(slog.NewMultiHandler(textLog, p.logs.Handler()))
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.runner.onWait = func() { gate.Release("") }
-	if err := p.startParts(at); err != nil {
+	if err := p.startParts(home); err != nil {
 		gate.Release("")
 		p.Close()
 		return nil, err
@@ -81,8 +81,8 @@ func startProcess(
 }
 
 // startParts starts the parts of the process, each after the parts that it uses.
-func (p *process) startParts(at homedir.Home) error {
-	if err := p.loadHome(at, p.options); err != nil {
+func (p *process) startParts(home homedir.Home) error {
+	if err := p.loadHome(home, p.options); err != nil {
 		return err
 	}
 	if p.identity.Keyring.Recovered() {
@@ -218,17 +218,17 @@ func (p *process) nodeConfig() secgossip.Config {
 
 // loadHome loads the keys and certificates from the home. It drops the privileges of the process as soon as
 // the keys are loaded.
-func (p *process) loadHome(at homedir.Home, options startOptions) error {
-	if err := at.Sweep(p.stateDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (p *process) loadHome(home homedir.Home, options startOptions) error {
+	if err := home.Sweep(p.stateDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		// Leftover files are encrypted and never read, so this is not fatal. The next startup tries again.
 		p.logger.Warn("cannot remove temporary files", "error", err)
 	}
-	if inner := at.NestedHome(); inner != "" {
+	if inner := home.NestedHome(); inner != "" {
 		p.logger.Warn("another home was copied into this one, and is not used", "file", filepath.Base(string(inner)))
 	}
 	var listening error // wraps link.ErrSetup only if a restart would fail again
 	var err error
-	p.identity, err = at.LoadNodeAndConfine(p.stateDir, p.settings.Unlock,
+	p.identity, err = home.LoadNodeAndConfine(p.stateDir, p.settings.Unlock,
 		p.settings.Keyring == settings.KeyringMemory, func() error {
 			// Unix sockets must be created while the process may still write to their folders.
 			if listening = p.listenMetrics(options); listening != nil {
@@ -241,7 +241,7 @@ func (p *process) loadHome(at homedir.Home, options startOptions) error {
 			var err error
 			p.layers, err = options.confine(p.metricsSocketFolder())
 			return err
-		}, at.CertificateValidationTime(p.stateDir, time.Now()))
+		}, home.CertificateValidationTime(p.stateDir, time.Now()))
 	if listening != nil {
 		return listening
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // auditValueChanges records in the audit log that clients have set or unset these values, and wakes forwardValues.
-func (p *process) auditValueChanges(news []secgossip.Value) {
-	for _, v := range news {
+func (p *process) auditValueChanges(changed []secgossip.Value) {
+	for _, v := range changed {
 		record := audit.Record{
 			Action: "set", Actor: v.Principal, Token: hex.EncodeToString(v.TokenID[:]), Name: v.Name,
 			Detail: hex.EncodeToString(v.ID[:]) + " through " + v.Keeper,

@@ -14,12 +14,12 @@ import (
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
 // provider. It changes nothing.
-func Check(at homedir.Home, chosen settings.Settings) error {
-	chosen = withFolderHandlers(at, chosen)
-	_, err := chooseAccount(at, chosen)
-	problems := []error{err, checkStateDir(at, chosen.StateDir)}
+func Check(home homedir.Home, chosen settings.Settings) error {
+	chosen = withFolderHandlers(home, chosen)
+	_, err := chooseAccount(home, chosen)
+	problems := []error{err, checkStateDir(home, chosen.StateDir)}
 	r := &Runner{
-		home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler),
+		home: home, stateDir: home.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler),
 	}
 	handlers, err := handler.New(handler.Config{
 		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen),
@@ -37,9 +37,9 @@ func Check(at homedir.Home, chosen settings.Settings) error {
 }
 
 // checkStateDir returns an error if the agent of another home uses the state directory.
-func checkStateDir(at homedir.Home, setting string) error {
-	dir := at.StateDir(setting)
-	if by := homedir.Home(dir).LockedBy(); dir != at.DefaultStateDir() && by != "" && by != at.LockedBy() {
+func checkStateDir(home homedir.Home, setting string) error {
+	dir := home.StateDir(setting)
+	if by := homedir.Home(dir).LockedBy(); dir != home.DefaultStateDir() && by != "" && by != home.LockedBy() {
 		return &homedir.Problem{
 			Err:  fmt.Errorf("another agent is running with %s: process %s", dir, by),
 			Next: "two homes cannot share a state directory: name another by --state-dir",

@@ -121,8 +121,8 @@ func (r *Runner) runQuery(m *link.Query) error {
 	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
 	// timeout that the client signed.
 	deadline := r.verifier.now().Add(q.Timeout)
-	if told := time.UnixMilli(m.Deadline); told.Before(deadline) {
-		deadline = told
+	if requested := time.UnixMilli(m.Deadline); requested.Before(deadline) {
+		deadline = requested
 	}
 	r.dispatchEvent(handler.Event{
 		Kind:      handler.KindQuery,

@@ -31,22 +31,23 @@ const (
 )
 
 // withFolderHandlers returns the settings with the handlers in the folder of the home.
-func withFolderHandlers(at homedir.Home, chosen settings.Settings) settings.Settings {
-	chosen, _ = chosen.WithFolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
+func withFolderHandlers(home homedir.Home, chosen settings.Settings) settings.Settings {
+	chosen, _ = chosen.WithFolderHandlers(settings.ListFolder(home)) // updateFolder logs the warnings
 	return chosen
 }
 
 func (f *handlerFolder) noteChange() { pace.WakeLoop(f.changeCh) }
 
 // describeFailure returns the folder as an unused file if the latest update has failed.
-func (f *handlerFolder) describeFailure(at homedir.Home) []settings.UnusedFile {
+func (f *handlerFolder) describeFailure(home homedir.Home) []settings.UnusedFile {
 	err := f.failure.Load()
 	if err == nil || *err == nil {
 		return nil
 	}
 	return []settings.UnusedFile{{
-		Path: at.Handlers(), Reason: "the changes in the folder of handlers have no effect: " + summarizeMistakes(*err),
-		Fix: "correct this, and run `secgossip reload`", Filters: settings.FiltersForAllNames(),
+		Path:   home.Handlers(),
+		Reason: "the changes in the folder of handlers have no effect: " + summarizeMistakes(*err),
+		Fix:    "correct this, and run `secgossip reload`", Filters: settings.FiltersForAllNames(),
 	}}
 }
 

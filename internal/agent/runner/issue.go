@@ -45,11 +45,11 @@ type issuerService struct {
 
 // newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
 func newIssuerService(
-	at homedir.Home, unlock homedir.Unlock, trust *pki.Trust,
+	home homedir.Home, unlock homedir.Unlock, trust *pki.Trust,
 	invitations string, l func() *link.Link, logger *slog.Logger,
 ) *issuerService {
 	i := &issuerService{
-		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
+		home: home, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
 		link: l, loggedAt: make(map[string]time.Time),
 	}
 	i.openIssuer()
@@ -142,7 +142,7 @@ func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused 
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(i.loggedAt, func(_ string, said time.Time) bool { return now.Sub(said) >= time.Minute })
+	maps.DeleteFunc(i.loggedAt, func(_ string, loggedAt time.Time) bool { return now.Sub(loggedAt) >= time.Minute })
 	if !i.loggedAt[node].IsZero() {
 		return
 	}
@@ -165,13 +165,13 @@ func (i *issuerService) sendInvitations() {
 	i.sendMu.Lock()
 	defer i.sendMu.Unlock()
 	m := new(link.Invitations)
-	for _, guest := range i.issuer.Load().OpenInvitations() {
+	for _, invitation := range i.issuer.Load().OpenInvitations() {
 		m.All = append(m.All, link.Invitation{
-			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey,
-			Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
-			MayReplace: guest.MayReplace, Hosts: guest.Hosts,
-			UsedCount: guest.UseCount, Inviter: guest.Inviter, Mark: guest.Mark,
-			ClosedBy: string(guest.Closure.Subject), ClosedReason: guest.Closure.Reason,
+			PreambleKey: invitation.PreambleKey, Keeper: invitation.KeeperKey, Host: invitation.HostKey,
+			Client: invitation.IsClient(), Name: invitation.Name, Ends: invitation.Ends.Unix(),
+			MayReplace: invitation.MayReplace, Hosts: invitation.Hosts,
+			UsedCount: invitation.UseCount, Inviter: invitation.Inviter, Mark: invitation.Mark,
+			ClosedBy: string(invitation.Closure.Subject), ClosedReason: invitation.Closure.Reason,
 		})
 	}
 	if len(m.All) == 0 {

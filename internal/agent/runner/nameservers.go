@@ -37,17 +37,17 @@ const mustSendNameServers = runtime.GOOS == "linux"
 // sendNameServers sends the name servers in path to the network process, at first and after every change,
 // until ctx ends.
 func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.Duration, logger *slog.Logger) {
-	var told []string
+	var lastSent []string
 	for range pace.TickFromNow(ctx, pause) {
 		// The file may be empty during a write. Keep the old servers in that case.
-		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, told) {
+		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, lastSent) {
 			if err := l.Send(&link.NameServers{Addresses: servers}); err != nil {
 				if !errors.Is(err, link.ErrClosed) {
 					logger.Error("cannot send the name servers to the network process", "error", err)
 				}
 				return
 			}
-			told = servers
+			lastSent = servers
 		}
 	}
 }

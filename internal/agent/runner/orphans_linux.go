@@ -30,14 +30,14 @@ func reapOrphans(ctx context.Context, pause time.Duration) {
 			return
 		case <-tick.C:
 		}
-		now := endedChildren()
-		for child := range now {
+		ended := endedChildren()
+		for child := range ended {
 			if before[child] {
 				// An error means that the child is already reaped.
 				_, _ = syscall.Wait4(child.pid, nil, syscall.WNOHANG, nil)
 			}
 		}
-		before = now
+		before = ended
 	}
 }
 

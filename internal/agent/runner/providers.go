@@ -74,13 +74,13 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 		list = append(list, &provider{
 			path: path, logger: r.logger, now: time.Now,
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
-				now := *r.currentSettings.Load() // a reload may have changed the user
-				if program == nil || now.HandlerDefaults.User != used.HandlerDefaults.User ||
-					now.HandlerDefaults.Sandbox != used.HandlerDefaults.Sandbox {
-					if program, err = prepare(now); err != nil {
+				current := *r.currentSettings.Load() // a reload may have changed the user
+				if program == nil || current.HandlerDefaults.User != used.HandlerDefaults.User ||
+					current.HandlerDefaults.Sandbox != used.HandlerDefaults.Sandbox {
+					if program, err = prepare(current); err != nil {
 						return handler.Result{ExitCode: -1, Err: err}
 					}
-					used = now
+					used = current
 				}
 				return program.Run(ctx, string(r.publicIdentity.Name), tags)
 			},
@@ -146,7 +146,7 @@ func printedAddresses(result handler.Result) ([]string, error) {
 }
 
 // lastBytes returns the end of text, up to the given limit in bytes.
-func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
+func lastBytes(text []byte, limit int) []byte { return text[max(0, len(text)-limit):] }
 
 // addMissingProgramHint adds a hint to a "file does not exist" error from package handler.
 func addMissingProgramHint(err error) error {

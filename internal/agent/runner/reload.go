@@ -99,11 +99,11 @@ func (r *Runner) awaitStartup(ctx context.Context) error {
 // opens the issuing key of a new keeper. If a process refuses any part during the checks, nothing changes and the error
 // wraps ErrUnchanged. Any other error means that the reload is incomplete.
 func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadResult, error) {
-	unchanged := func(what string, err error) (ReloadResult, error) {
-		if what == "settings" {
+	unchanged := func(label string, err error) (ReloadResult, error) {
+		if label == "settings" {
 			r.refusedSettings.Store(new(error(refusedReload{err, r.inspectSettings().Settings})))
 		}
-		r.logger.Error(what+" not reloaded: the agent goes on as before", "error", err)
+		r.logger.Error(label+" not reloaded: the agent goes on as before", "error", err)
 		return ReloadResult{}, fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
 	settings := *r.currentSettings.Load()

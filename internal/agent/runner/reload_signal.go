@@ -101,15 +101,15 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		return ReloadResult{}, fmt.Errorf("agent, process %d: %w", pid, err)
 	}
 	for range pace.TickFromNow(ctx, reloadPollInterval) {
-		now, err := lastReload(dir)
+		current, err := lastReload(dir)
 		if err != nil {
 			return ReloadResult{}, err
 		}
-		if now.IsDone && !now.StartedAt.Equal(before.StartedAt) {
-			if now.Problem != "" {
-				return now.Result, &homedir.Problem{Err: errors.New(now.Problem), Next: now.Hint}
+		if current.IsDone && !current.StartedAt.Equal(before.StartedAt) {
+			if current.Problem != "" {
+				return current.Result, &homedir.Problem{Err: errors.New(current.Problem), Next: current.Hint}
 			}
-			return now.Result, nil
+			return current.Result, nil
 		}
 		if err := process.Signal(syscall.Signal(0)); err != nil {
 			return ReloadResult{}, errors.New("the agent ended before it had read its settings again")

@@ -62,7 +62,7 @@ type Network struct {
 // client or an error has stopped the agent. reread returns the settings for a reload. If reread is nil, the
 // settings never change.
 func Run(
-	host Host, at homedir.Home, settings settings.Settings,
+	host Host, home homedir.Home, settings settings.Settings,
 	reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal,
 ) (err error) {
 	logs.SurviveBrokenPipe()
@@ -71,39 +71,39 @@ func Run(
 	log = lines
 	manager := systemd.Connect()
 	defer func() { manager.SetStatus(finalStatusLine(err)) }()
-	settings = withFolderHandlers(at, settings)
+	settings = withFolderHandlers(home, settings)
 	if err := host.CheckDescriptors(settings.MaxConcurrentRuns()); err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
-	who, err := chooseAccount(at, settings)
+	user, err := chooseAccount(home, settings)
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: settings.LogLevel}))
 	// The network process inherits the lock, so the lock lasts until both processes have ended.
-	lock, lockErr := awaitLock(at, link.InUseTimeout, logger, signals)
+	lock, lockErr := awaitLock(home, link.InUseTimeout, logger, signals)
 	if lockErr != nil && !errors.Is(lockErr, fs.ErrNotExist) {
 		return ignoreCanceledStart(lockErr)
 	}
 	defer lock.Close()
-	network := &networkProcess{host: host, home: at, homeLock: lock, log: log}
+	network := &networkProcess{host: host, home: home, homeLock: lock, log: log}
 	defer func() {
 		if stuck := network.stopProcess(); stuck != nil {
 			err = errors.Join(err, stuck)
 		}
 	}()
 	if lockErr == nil {
-		dir := at.StateDir(settings.StateDir)
-		if err := at.Recover(dir); err != nil {
+		dir := home.StateDir(settings.StateDir)
+		if err := home.Recover(dir); err != nil {
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 		// The network process initializes while New runs. If the state directory is missing or in use, it starts later.
-		_ = network.startProcess(at.StateDir(settings.StateDir), homedir.Home.Lock)
+		_ = network.startProcess(home.StateDir(settings.StateDir), homedir.Home.Lock)
 	}
 	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
 	// If the home does not exist, New returns an error with a hint.
-	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(at, settings, who, gate) })
+	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(home, settings, user, gate) })
 	if err != nil {
 		return ignoreCanceledStart(err)
 	}
@@ -123,9 +123,9 @@ func Run(
 	}
 	l := network.link
 	err = l.Send(&link.StartConfig{
-		Home: string(at), Settings: text,
+		Home: string(home), Settings: text,
 		Handlers:   link.TruncateText(settings.HandlersText()+r.degradedText(), link.MaxText/2),
-		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir),
+		SwitchUser: user.isOtherUser, UID: user.uid, GID: user.gid, StateDir: string(r.stateDir),
 		OwnMounts: network.OwnMounts, SendsNameServers: mustSendNameServers,
 		Release: host.Release,
 	})
@@ -177,7 +177,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 	var overdue <-chan time.Time
 	stops := 0
 	var last os.Signal
-	var at time.Time // time of the last signal
+	var lastSignal time.Time // time of the last signal
 	for {
 		select {
 		case err := <-served:
@@ -202,8 +202,8 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 			}
 			// Ignore a duplicate. A terminal or timeout(1) may send a signal to both the process and its
 			// group.
-			if now := time.Now(); s != last || now.Sub(at) > duplicateSignalWindow {
-				last, at = s, now
+			if now := time.Now(); s != last || now.Sub(lastSignal) > duplicateSignalWindow {
+				last, lastSignal = s, now
 			} else {
 				continue
 			}
@@ -212,12 +212,12 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				overdue = time.After(exitTimeout)
 			}
 			name, leave := r.leavesOnSignal(s)
-			what := "stopping"
+			message := "stopping"
 			if leave {
-				what = "leaving the cluster"
+				message = "leaving the cluster"
 			}
-			_, _ = fmt.Fprintf(gate, "==> Caught %s, %s...\n", name, what)
-			r.manager.NotifyStopping(what)
+			_, _ = fmt.Fprintf(gate, "==> Caught %s, %s...\n", name, message)
+			r.manager.NotifyStopping(message)
 			r.progress.sendReport()
 			if err := l.Send(&link.Stop{Leave: leave}); err != nil && !errors.Is(err, link.ErrClosed) {
 				return err
@@ -228,11 +228,11 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 
 // leavesOnSignal returns the name of a stop signal, and whether the node leaves the cluster before it stops.
 func (r *Runner) leavesOnSignal(s os.Signal) (name string, leave bool) {
-	now := r.currentSettings.Load()
+	current := r.currentSettings.Load()
 	if s == syscall.SIGTERM {
-		return "SIGTERM", now.LeaveOnTerminate
+		return "SIGTERM", current.LeaveOnTerminate
 	}
-	return "SIGINT", !now.SkipLeaveOnInterrupt
+	return "SIGINT", !current.SkipLeaveOnInterrupt
 }
 
 const (

@@ -67,14 +67,14 @@ type Runner struct {
 
 // New reads the public files of a home and prepares the handlers. A handler that cannot run does not keep the
 // host out of the cluster. It becomes degraded and is retried.
-func New(at homedir.Home, settings settings.Settings, who Account, log io.Writer) (*Runner, error) {
-	dir := at.StateDir(settings.StateDir)
-	public, err := at.LoadPublic(dir, at.CertificateValidationTime(dir, time.Now()))
+func New(home homedir.Home, settings settings.Settings, user Account, log io.Writer) (*Runner, error) {
+	dir := home.StateDir(settings.StateDir)
+	public, err := home.LoadPublic(dir, home.CertificateValidationTime(dir, time.Now()))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	r := &Runner{
-		home: at, account: who, publicIdentity: public, tags: settings.Tags, settings: settings,
+		home: home, account: user, publicIdentity: public, tags: settings.Tags, settings: settings,
 		revocations: secgossip.NewRevocationList(public.Trust, slog.New(slog.DiscardHandler)),
 		reloadCh:    make(chan struct{}, 1),
 	}
@@ -87,11 +87,11 @@ func New(at homedir.Home, settings settings.Settings, who Account, log io.Writer
 	r.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &r.level}))
 	r.verifier = newEventVerifier(public.Trust, public.Name, r.oldestAcceptedEventTime, time.Now)
 	// The state directory must exist before the handlers are prepared, so that their sandbox can hide it.
-	if r.stateDir, err = makeStateDir(at, settings, r.logger); err != nil {
+	if r.stateDir, err = makeStateDir(home, settings, r.logger); err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
-	r.client = homeClient{home: at, trust: public.Trust, logger: r.logger}
-	r.issuer = newIssuerService(at, settings.Unlock, public.Trust,
+	r.client = homeClient{home: home, trust: public.Trust, logger: r.logger}
+	r.issuer = newIssuerService(home, settings.Unlock, public.Trust,
 		filepath.Join(r.stateDir.Runner(), "invitations"), r.link.Load, r.logger)
 	r.journal.path, r.journal.cluster = filepath.Join(r.stateDir.Runner(), "runs.journal"), public.Trust.Cluster()
 	r.progress = progress{

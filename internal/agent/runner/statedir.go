@@ -13,16 +13,16 @@ import (
 )
 
 // makeStateDir creates the runner's folder in the state directory, and returns the state directory.
-func makeStateDir(at homedir.Home, settings settings.Settings, logger *slog.Logger) (homedir.StateDir, error) {
-	dir := at.StateDir(settings.StateDir)
-	if dir == at.DefaultStateDir() {
+func makeStateDir(home homedir.Home, settings settings.Settings, logger *slog.Logger) (homedir.StateDir, error) {
+	dir := home.StateDir(settings.StateDir)
+	if dir == home.DefaultStateDir() {
 		if settings.StateDir != "" && string(dir) != settings.StateDir {
 			logger.Warn("the home has state already, which stays in use: to move it, stop the agent and move or copy state/ and runner/ into the state directory")
 		}
 	} else if err := dir.Make(); err != nil {
 		return "", err
 	}
-	if err := dir.CheckWritable(at); err != nil {
+	if err := dir.CheckWritable(home); err != nil {
 		return "", err
 	}
 	return dir, dir.MakeRunner()

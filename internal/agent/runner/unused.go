@@ -60,9 +60,9 @@ func (r *Runner) reportUnusedFiles(report *link.Report) {
 // listUnappliedSettings explains why the agent does not use the settings on disk. The reason is a mistake, a refused
 // reload or a missing reload.
 func (r *Runner) listUnappliedSettings(inUse settings.Settings, onDisk settings.Inspection) []settings.UnusedFile {
-	describe := func(what string, mistakes error) []settings.UnusedFile {
+	describe := func(label string, mistakes error) []settings.UnusedFile {
 		return []settings.UnusedFile{{
-			Reason:  what + ": " + summarizeMistakes(mistakes),
+			Reason:  label + ": " + summarizeMistakes(mistakes),
 			Fix:     "`secgossip agent --check` explains each mistake; correct it, and run `secgossip reload`",
 			Filters: settings.FiltersForAllNames(),
 		}}

@@ -35,21 +35,21 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 	return nil
 }
 
-// awaitLock locks the home. If another agent holds the lock, it waits up to patience, because that agent may
+// awaitLock locks the home. If another agent holds the lock, it waits up to timeout, because that agent may
 // be exiting.
 func awaitLock(
-	at homedir.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal,
+	home homedir.Home, timeout time.Duration, logger *slog.Logger, signals <-chan os.Signal,
 ) (lock *os.File, err error) {
-	deadline, said := time.Now().Add(patience), false
-	stopped := awaitCondition(signals, patience/20, func() bool {
-		lock, err = at.Lock()
+	deadline, hasLogged := time.Now().Add(timeout), false
+	stopped := awaitCondition(signals, timeout/20, func() bool {
+		lock, err = home.Lock()
 		if err == nil || errors.Is(err, fs.ErrNotExist) || time.Now().After(deadline) {
 			return true
 		}
-		if !said {
-			said = true
+		if !hasLogged {
+			hasLogged = true
 			logger.Warn("another agent is running with this home: waiting for its end",
-				"program", ports.Process(at.LockedBy()))
+				"program", ports.Process(home.LockedBy()))
 		}
 		return false
 	})

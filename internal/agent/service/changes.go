@@ -65,23 +65,23 @@ func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChan
 // compareMembers returns the sequence numbers of the records of the live members, and the difference to before. Each
 // run of an agent has a new record.
 func compareMembers(before map[string]uint64, members []secgossip.Member) (
-	now map[string]uint64, change *secgossipv1.FollowChangesResponse,
+	current map[string]uint64, change *secgossipv1.FollowChangesResponse,
 ) {
-	now, change = make(map[string]uint64, len(before)), new(secgossipv1.FollowChangesResponse)
+	current, change = make(map[string]uint64, len(before)), new(secgossipv1.FollowChangesResponse)
 	for _, m := range members {
 		if !m.Status.IsLive() {
 			continue
 		}
-		now[m.Name] = m.Sequence
+		current[m.Name] = m.Sequence
 		if sequence, wasLive := before[m.Name]; !wasLive || sequence != m.Sequence {
 			change.Started = append(change.Started, m.Name)
 		}
 	}
 	for name := range before {
-		if _, isLive := now[name]; !isLive {
+		if _, isLive := current[name]; !isLive {
 			change.Absent = append(change.Absent, name)
 		}
 	}
 	slices.Sort(change.Absent)
-	return now, change
+	return current, change
 }

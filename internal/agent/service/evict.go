@@ -38,24 +38,24 @@ func (s *service) RevokeName(
 		return nil, err
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeNameResponse, error) {
-		what := &revocationTarget{
+		target := &revocationTarget{
 			verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal,
 		}
-		switch err := s.findIdentity(what, kind); {
+		switch err := s.findIdentity(target, kind); {
 		case err != nil:
 			return nil, err
-		case what.isCallerExempt && !what.isNode:
+		case target.isCallerExempt && !target.isNode:
 			return nil, errRevokeSelf
-		case what.isNode && what.isClient && what.name == s.Node.Name():
+		case target.isNode && target.isClient && target.name == s.Node.Name():
 			return nil, connect.NewError(connect.CodeInvalidArgument, "both this keeper and a client have this name. A keeper cannot revoke itself: ask another one, or name the kind")
 		}
-		answer := &secgossipv1.RevokeNameResponse{Unknown: what.isUnknown, CallerStays: what.isCallerExempt}
-		if what.isUnknown {
-			answer.Nearest = scalar.NearestWord(what.name, s.knownNames(what))
+		answer := &secgossipv1.RevokeNameResponse{Unknown: target.isUnknown, CallerStays: target.isCallerExempt}
+		if target.isUnknown {
+			answer.Nearest = scalar.NearestWord(target.name, s.knownNames(target))
 		}
-		orders := what.buildRequests()
+		orders := target.buildRequests()
 		if req.GetWithInvited() {
-			orders = append(orders, what.buildInviteeEvictions()...)
+			orders = append(orders, target.buildInviteeEvictions()...)
 		}
 		revoked, err := s.Node.RevokeAll(s.Context, orders)
 		done, err := s.auditAndBuildResponse(ctx, revoked, err)
@@ -63,26 +63,26 @@ func (s *service) RevokeName(
 			return nil, err
 		}
 		answer.Done = done
-		if what.verb == secgossip.VerbUnban || !what.isClient {
+		if target.verb == secgossip.VerbUnban || !target.isClient {
 			return answer, nil
 		}
 		// The client may have invited more hosts just before its revocation, so fetch the enrollments again.
-		s.askKeepersForEnrollments(what)
-		if more := what.buildInviteeEvictions(); req.GetWithInvited() && len(more) > 0 {
+		s.askKeepersForEnrollments(target)
+		if more := target.buildInviteeEvictions(); req.GetWithInvited() && len(more) > 0 {
 			revoked, err := s.Node.RevokeAll(s.Context, more)
-			if again, err := s.auditAndBuildResponse(ctx, revoked, err); err == nil {
-				again.Revocations = append(done.GetRevocations(), again.GetRevocations()...)
-				again.ClosedInvitations = append(done.GetClosedInvitations(), again.GetClosedInvitations()...)
-				answer.Done = again
+			if response, err := s.auditAndBuildResponse(ctx, revoked, err); err == nil {
+				response.Revocations = append(done.GetRevocations(), response.GetRevocations()...)
+				response.ClosedInvitations = append(done.GetClosedInvitations(), response.GetClosedInvitations()...)
+				answer.Done = response
 			}
 		}
-		if what.mayInvite() {
-			answer.Silent = what.unreachableKeepers
+		if target.mayInvite() {
+			answer.Silent = target.unreachableKeepers
 		}
-		for _, enrollment := range what.invitees() {
+		for _, enrollment := range target.invitees() {
 			answer.Invited = append(answer.Invited, enrollmentMessage(enrollment))
 		}
-		for _, enrollment := range what.possibleInvitees() {
+		for _, enrollment := range target.possibleInvitees() {
 			answer.Unrecorded = append(answer.Unrecorded, enrollmentMessage(enrollment))
 		}
 		return answer, nil
@@ -90,11 +90,11 @@ func (s *service) RevokeName(
 }
 
 // knownNames returns the names of all members and of all enrolled hosts and clients.
-func (s *service) knownNames(what *revocationTarget) (names []string) {
+func (s *service) knownNames(target *revocationTarget) (names []string) {
 	for _, m := range s.Node.Members() {
 		names = append(names, m.Name)
 	}
-	for _, enrollment := range what.enrollments {
+	for _, enrollment := range target.enrollments {
 		names = append(names, string(enrollment.Name))
 	}
 	return names
@@ -177,12 +177,12 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) ||
 		rpcauth.IsInvitation(r.name), false
 	for _, enrollment := range r.enrollments {
-		stands := enrollment.IsUsable(r.trust, r.now)
+		isUsable := enrollment.IsUsable(r.trust, r.now)
 		if enrollment.Name == name && enrollment.Kind == pki.KindNode {
-			isNode, wasNode = isNode || stands, true
+			isNode, wasNode = isNode || isUsable, true
 		}
 		if enrollment.Name == name && enrollment.Kind == pki.KindClient || enrollment.Inviter == name {
-			isClient, wasClient = isClient || stands, true
+			isClient, wasClient = isClient || isUsable, true
 		}
 	}
 	if r.verb == secgossip.VerbUnban {

@@ -55,8 +55,8 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 	s.Logger.Info("host invited", "subject", name, "principal", string(principal.Name), "until", invitation.Ends)
 	s.auditChange(ctx, "invite", name, nil)
 	out := new(secgossipv1.InviteResponse)
-	for _, at := range s.Node.Endpoints() {
-		out.Endpoints = append(out.Endpoints, at.String())
+	for _, endpoint := range s.Node.Endpoints() {
+		out.Endpoints = append(out.Endpoints, endpoint.String())
 	}
 	return out, nil
 }

@@ -171,8 +171,8 @@ func (s *service) ListMembers(
 	}
 	for _, m := range chosen {
 		message := memberMessage(m)
-		if at, err := s.Node.Coordinate(m.Name); err == nil {
-			message.Coordinate = coordinateMessage(at)
+		if coordinate, err := s.Node.Coordinate(m.Name); err == nil {
+			message.Coordinate = coordinateMessage(coordinate)
 		}
 		out.Members = append(out.Members, message)
 	}

@@ -34,16 +34,16 @@ func (s *service) Revoke(ctx context.Context, req *secgossipv1.RevokeRequest) (*
 		kind = pki.KindClient
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeResponse, error) {
-		what := &revocationTarget{
+		target := &revocationTarget{
 			verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal,
 		}
-		if err := s.findIdentity(what, kind); err != nil {
+		if err := s.findIdentity(target, kind); err != nil {
 			return nil, err
 		}
-		if what.isCallerExempt {
+		if target.isCallerExempt {
 			return nil, errRevokeSelf
 		}
-		revoked, err := s.Node.RevokeAll(s.Context, what.buildRequests())
+		revoked, err := s.Node.RevokeAll(s.Context, target.buildRequests())
 		return s.auditAndBuildResponse(ctx, revoked, err)
 	})
 }
@@ -97,8 +97,8 @@ func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*
 	answer := &secgossipv1.FetchTrustResponse{
 		Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...),
 	}
-	for _, at := range s.Node.Endpoints() {
-		answer.Addresses = append(answer.Addresses, at.String())
+	for _, endpoint := range s.Node.Endpoints() {
+		answer.Addresses = append(answer.Addresses, endpoint.String())
 	}
 	answer.Keepers = make(map[string]string)
 	var hasLivePeer, hasLostPeer bool

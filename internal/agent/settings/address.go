@@ -30,31 +30,31 @@ type MetricsAddr struct{ Network, Addr string }
 func parseBind(s string) (BindAddr, error) { return parseListen(s, defaultPort) }
 
 func parseRPCAddr(s string) (netip.AddrPort, error) {
-	at, err := parseListen(s, defaultRPCPort)
-	return at.Addr, err
+	addr, err := parseListen(s, defaultRPCPort)
+	return addr.Addr, err
 }
 
-func parseMetricsAddr(s string) (at MetricsAddr, err error) {
-	at.Network, at.Addr, err = metrics.ParseAddr(s)
-	return at, err
+func parseMetricsAddr(s string) (addr MetricsAddr, err error) {
+	addr.Network, addr.Addr, err = metrics.ParseAddr(s)
+	return addr, err
 }
 
 // parseAdvertise parses an advertised address. A missing port becomes 0, which means the port of Bind.
 func parseAdvertise(s string) (netip.AddrPort, error) {
-	at, err := parseAddr(s, 0)
-	if err == nil && (at.Addr().IsUnspecified() || at.Addr().IsMulticast()) {
+	addr, err := parseAddr(s, 0)
+	if err == nil && (addr.Addr().IsUnspecified() || addr.Addr().IsMulticast()) {
 		return netip.AddrPort{}, fmt.Errorf("%q: others cannot reach it", s)
 	}
-	return at, err
+	return addr, err
 }
 
 // AdvertisedAddresses returns the addresses of Advertise, each once, because several files may name an address. An
 // address without a port gets the port of Bind.
 func (s Settings) AdvertisedAddresses() (distinct []netip.AddrPort) {
-	for _, at := range s.Advertise {
-		at = netip.AddrPortFrom(at.Addr(), cmp.Or(at.Port(), s.Bind.Addr.Port()))
-		if !slices.Contains(distinct, at) {
-			distinct = append(distinct, at)
+	for _, addr := range s.Advertise {
+		addr = netip.AddrPortFrom(addr.Addr(), cmp.Or(addr.Port(), s.Bind.Addr.Port()))
+		if !slices.Contains(distinct, addr) {
+			distinct = append(distinct, addr)
 		}
 	}
 	return distinct
@@ -70,12 +70,12 @@ func (s Settings) LocalRPCAddr() string {
 }
 
 // parseListen parses ADDRESS, ADDRESS:PORT or :PORT. The form :PORT means all addresses of the host.
-func parseListen(s string, port uint16) (at BindAddr, err error) {
+func parseListen(s string, port uint16) (addr BindAddr, err error) {
 	if host, own, err := net.SplitHostPort(s); err == nil && host == "" {
-		s, at.IPv4First = net.JoinHostPort("::", own), true
+		s, addr.IPv4First = net.JoinHostPort("::", own), true
 	}
-	at.Addr, err = parseAddr(s, port)
-	return at, err
+	addr.Addr, err = parseAddr(s, port)
+	return addr, err
 }
 
 // parseAddr parses ADDRESS or ADDRESS:PORT, with port as the default. It rejects host names, because their

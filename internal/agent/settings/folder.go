@@ -33,9 +33,9 @@ var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
 // ListFolder returns the entries in the folder of handlers, sorted by name. It follows links, and returns a broken link
 // with the mode fs.ModeSymlink.
-func ListFolder(at homedir.Home) (files []FolderEntry) {
-	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
-	entries, _ := os.ReadDir(folder)         // the folder is optional
+func ListFolder(home homedir.Home) (files []FolderEntry) {
+	folder, _ := filepath.Abs(home.Handlers()) // if Abs fails, ReadDir fails too
+	entries, _ := os.ReadDir(folder)           // the folder is optional
 	for _, entry := range entries[:min(len(entries), maxFiles)] {
 		file := FolderEntry{Path: filepath.Join(folder, entry.Name()), Mode: entry.Type()}
 		if info, err := os.Stat(file.Path); err == nil && info.Mode().IsRegular() {

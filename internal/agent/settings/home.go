@@ -55,8 +55,8 @@ func (c InitialConfig) Marshal() ([]byte, error) {
 }
 
 // ReadAdvertise returns the advertise setting of a home, as the user wrote it.
-func ReadAdvertise(at homedir.Home) (addresses []string, err error) {
-	values, err := NewFiles(at, nil).Read()
+func ReadAdvertise(home homedir.Home) (addresses []string, err error) {
+	values, err := NewFiles(home, nil).Read()
 	for _, item := range values.itemsOf("advertise").split(scalar.SplitWords) {
 		addresses = append(addresses, item.text)
 	}
@@ -65,8 +65,8 @@ func ReadAdvertise(at homedir.Home) (addresses []string, err error) {
 
 // readLocalSettings returns the settings with which a command finds the agent and the keys of a home. It parses no
 // other setting, because a home may have a thousand handlers. The error does not include invalid values.
-func readLocalSettings(at homedir.Home) (s Settings, err error) {
-	s.values, err = NewFiles(at, nil).Read()
+func readLocalSettings(home homedir.Home) (s Settings, err error) {
+	s.values, err = NewFiles(home, nil).Read()
 	needed := []string{"rpc-addr", "state-dir", "keyring", "unlock-passphrase-file", "unlock-identity-file"}
 	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool {
 		return !slices.Contains(needed, k.name)
@@ -76,34 +76,34 @@ func readLocalSettings(at homedir.Home) (s Settings, err error) {
 
 // RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr is not set
 // or cannot be read.
-func RPCAddrOf(at homedir.Home) string {
-	if s, _ := readLocalSettings(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
+func RPCAddrOf(home homedir.Home) string {
+	if s, _ := readLocalSettings(home); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
 		return s.LocalRPCAddr()
 	}
 	return ""
 }
 
 // StateDirOf returns the state directory that the settings of a home select.
-func StateDirOf(at homedir.Home) (homedir.StateDir, error) {
-	order, err := KeeperOrderOf(at)
+func StateDirOf(home homedir.Home) (homedir.StateDir, error) {
+	order, err := KeeperOrderOf(home)
 	return order.StateDir, err
 }
 
 // KeeperOrderOf returns the settings of a home that locate and decrypt its keys. It ignores mistakes in single
 // settings, because the agent may have started before the mistakes were made.
-func KeeperOrderOf(at homedir.Home) (homedir.KeeperOptions, error) {
-	s, err := readLocalSettings(at)
+func KeeperOrderOf(home homedir.Home) (homedir.KeeperOptions, error) {
+	s, err := readLocalSettings(home)
 	if _, isPartial := errors.AsType[*Mistakes](err); err != nil && !isPartial {
 		return homedir.KeeperOptions{}, err
 	}
 	return homedir.KeeperOptions{
-		Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory,
+		Unlock: s.Unlock, StateDir: home.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory,
 	}, nil
 }
 
 // UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may
 // hide the secret that the user has chosen.
-func UnlockOf(at homedir.Home) (homedir.Unlock, error) {
-	s, err := readLocalSettings(at) // the caller validates the unlock settings
+func UnlockOf(home homedir.Home) (homedir.Unlock, error) {
+	s, err := readLocalSettings(home) // the caller validates the unlock settings
 	return s.Unlock, err
 }

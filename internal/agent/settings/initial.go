@@ -10,8 +10,8 @@ import (
 
 // MarshalFor is like Marshal, but omits the values that the settings of the home have already. Lists are merged
 // across files, so a repeated handler would run twice.
-func (c InitialConfig) MarshalFor(at homedir.Home) ([]byte, error) {
-	values, _ := NewFiles(at, nil).Read() // the agent reports mistakes in the files
+func (c InitialConfig) MarshalFor(home homedir.Home) ([]byte, error) {
+	values, _ := NewFiles(home, nil).Read() // the agent reports mistakes in the files
 	omit := func(texts []string, present Values) []string {
 		return slices.DeleteFunc(slices.Clone(texts), func(text string) bool {
 			return slices.ContainsFunc(present, func(have Value) bool { return have.text == text })
@@ -31,20 +31,20 @@ func (c InitialConfig) MarshalFor(at homedir.Home) ([]byte, error) {
 }
 
 // ProfileOf returns the timing profile in the settings of a home, or "" if they name no valid profile.
-func ProfileOf(at homedir.Home) string { return string(parseLeniently(at).Profile) }
+func ProfileOf(home homedir.Home) string { return string(parseLeniently(home).Profile) }
 
 // RPCListenerOf returns the address on which the agent of a home accepts calls. It is invalid if the setting is wrong.
-func RPCListenerOf(at homedir.Home) netip.AddrPort { return parseLeniently(at).RPC }
+func RPCListenerOf(home homedir.Home) netip.AddrPort { return parseLeniently(home).RPC }
 
 // HasJoinTargets reports whether the settings of a home name a member to join.
-func HasJoinTargets(at homedir.Home) bool {
-	s := parseLeniently(at)
+func HasJoinTargets(home homedir.Home) bool {
+	s := parseLeniently(home)
 	return len(s.Join)+len(s.RetryJoin) > 0
 }
 
 // parseLeniently returns the valid settings of a home. It ignores mistakes, because the agent reports them.
-func parseLeniently(at homedir.Home) Settings {
-	values, _ := NewFiles(at, nil).Read()
+func parseLeniently(home homedir.Home) Settings {
+	values, _ := NewFiles(home, nil).Read()
 	s, _ := values.Parse()
 	return s
 }

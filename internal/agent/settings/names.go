@@ -37,18 +37,18 @@ func isIgnoredName(name string) bool {
 
 // MainConfigPath returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
 // variant such as config.yml or config.json.
-func MainConfigPath(at homedir.Home) string {
-	if _, err := os.Lstat(at.Config()); err == nil {
-		return at.Config()
+func MainConfigPath(home homedir.Home) string {
+	if _, err := os.Lstat(home.Config()); err == nil {
+		return home.Config()
 	}
-	entries, _ := os.ReadDir(string(at)) // an unreadable home falls back to config.yaml
-	chosen := at.Config()
+	entries, _ := os.ReadDir(string(home)) // an unreadable home falls back to config.yaml
+	chosen := home.Config()
 	for _, entry := range slices.Backward(entries) {
 		name := entry.Name()
 		// A copy such as config.bak.yaml must not take the place of config.yml.
 		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() &&
-			(chosen == at.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
-			chosen = filepath.Join(string(at), name)
+			(chosen == home.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
+			chosen = filepath.Join(string(home), name)
 		}
 	}
 	return chosen
@@ -109,8 +109,8 @@ func (f *Files) listUnread() (paths []string) {
 		}
 	}
 	if f.home != "" {
-		chosen := filepath.Base(MainConfigPath(f.home))
-		look(string(f.home), func(name string) bool { return isConfig(name) && name != chosen })
+		mainConfig := filepath.Base(MainConfigPath(f.home))
+		look(string(f.home), func(name string) bool { return isConfig(name) && name != mainConfig })
 	}
 	for _, path := range f.paths {
 		if path != f.home.Config() {

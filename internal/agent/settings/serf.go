@@ -16,12 +16,12 @@ type SerfTranslation struct {
 }
 
 // FromSerf translates the configuration of a Serf agent to secgossip settings.
-func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
-	ours, remarks, err := theirs.Translate(host)
+func FromSerf(serfConfig config.Config, host config.Host) (SerfTranslation, error) {
+	translated, remarks, err := serfConfig.Translate(host)
 	if err != nil {
 		return SerfTranslation{}, err
 	}
-	text, err := yaml.Dump(ours)
+	text, err := yaml.Dump(translated)
 	if err != nil {
 		return SerfTranslation{}, fmt.Errorf("internal error: %w", err)
 	}

@@ -26,8 +26,8 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	if !errors.As(err, &loadErr) {
 		return []mistake{{0, strings.TrimPrefix(err.Error(), "yaml: ")}}
 	}
-	if slips := findCommonTypos(content, loadErr.Mark.Line); len(slips) > 0 {
-		return slips
+	if typos := findCommonTypos(content, loadErr.Mark.Line); len(typos) > 0 {
+		return typos
 	}
 	found := mistake{loadErr.Mark.Line, strings.TrimPrefix(loadErr.Message, "yaml: ")}
 	if strings.Contains(found.description, "cannot start any token") {
@@ -55,15 +55,15 @@ var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=
 
 // findCommonTypos searches the lines up to lastLine for // comments, and for known keys that are not followed
 // by a colon and a space.
-func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
+func findCommonTypos(content []byte, lastLine int) (typos []mistake) {
 	names := namesOf(append(new(Settings).keys(), handlerKeys(new(handler.Spec), nil)...))
 	number := 0
 	for line := range strings.Lines(string(content)) {
-		if number++; number > lastLine || len(slips) > maxMistakes {
+		if number++; number > lastLine || len(typos) > maxMistakes {
 			break
 		}
 		if strings.HasPrefix(strings.TrimSpace(line), "//") {
-			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
+			typos = append(typos, mistake{number, "a comment begins with #, not with //"})
 		}
 		part := settingLinePattern().FindStringSubmatch(line)
 		if part == nil || !slices.Contains(names, scalar.NormalizeName(part[1])) {
@@ -74,12 +74,12 @@ func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
 			if more {
 				content += " ..." // the arguments of a program may be secret
 			}
-			slips = append(slips, mistake{
+			typos = append(typos, mistake{
 				number, fmt.Sprintf("write `%s: %s`, with a colon and a space after the key", part[1], content),
 			})
 		}
 	}
-	return slips
+	return typos
 }
 
 // findNoBreakSpaces returns a mistake for each line with a no-break space, which looks like a space but is

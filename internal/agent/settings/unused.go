@@ -47,11 +47,11 @@ func (s Settings) FilesNeedingReload(inUse Settings) (files []UnusedFile) {
 	}
 	present := inUse.listFilters()
 	added := slices.DeleteFunc(s.listFilters(), func(f handler.Filter) bool { return slices.Contains(present, f) })
-	now, before := s.reloadableValuesByFile(), inUse.reloadableValuesByFile()
-	all := maps.Clone(now)
+	current, before := s.reloadableValuesByFile(), inUse.reloadableValuesByFile()
+	all := maps.Clone(current)
 	maps.Copy(all, before)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if !now[path].hasSameTexts(before[path]) {
+		if !current[path].hasSameTexts(before[path]) {
 			files = append(files, UnusedFile{
 				Path: path, Reason: fmt.Sprintf("%q was changed, and the agent was not reloaded", path),
 				Fix: "`secgossip reload`", Filters: added,

@@ -29,10 +29,10 @@ func (f *filter) refuseCall(errno unix.Errno) {
 
 // addWhen adds the instructions of body, which run only if the comparison of the loaded value with k is true.
 func (f *filter) addWhen(comparison uint16, k uint32, body func()) {
-	at := len(*f)
+	index := len(*f)
 	f.addInstruction(unix.BPF_JMP|comparison|unix.BPF_K, k)
 	body()
-	(*f)[at].Jf = uint8(len(*f) - at - 1) // every body is far shorter than 256 instructions
+	(*f)[index].Jf = uint8(len(*f) - index - 1) // every body is far shorter than 256 instructions
 }
 
 // refuseFlags refuses a call that has any of these flags in its first argument, and

@@ -20,7 +20,7 @@ func ForbidNewPrivileges() error {
 // the permitted set. If the calling thread has no capabilities, it does nothing. VerifyThreads checks the other
 // threads.
 func ClearCapabilities() error {
-	if held, err := Capabilities(); err != nil || held == [2]unix.CapUserData{} {
+	if capabilities, err := Capabilities(); err != nil || capabilities == [2]unix.CapUserData{} {
 		return err
 	}
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -48,10 +48,10 @@ func ClearBoundingSet() error {
 }
 
 // Capabilities returns the capabilities of the calling thread.
-func Capabilities() (held [2]unix.CapUserData, err error) {
+func Capabilities() (capabilities [2]unix.CapUserData, err error) {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	if err := unix.Capget(&header, &held[0]); err != nil {
-		return held, fmt.Errorf("reading capabilities: %w", err)
+	if err := unix.Capget(&header, &capabilities[0]); err != nil {
+		return capabilities, fmt.Errorf("reading capabilities: %w", err)
 	}
-	return held, nil
+	return capabilities, nil
 }

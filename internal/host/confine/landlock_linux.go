@@ -31,8 +31,8 @@ func isLandlockRefused() bool {
 	}
 	// The kernel itself refuses the last call to a thread that has neither no_new_privs nor CAP_SYS_ADMIN.
 	noNewPrivs, _ := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0)
-	held, _ := Capabilities()
-	canRestrict := noNewPrivs == 1 || held[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
+	capabilities, _ := Capabilities()
+	canRestrict := noNewPrivs == 1 || capabilities[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
 	return canRestrict && IsCallRefused(unix.SYS_LANDLOCK_RESTRICT_SELF)
 }
 

@@ -26,13 +26,13 @@ func Program(address string) string {
 // is not visible, because an unprivileged user sees only its own processes. proc(5) and proc_net_tcp in the
 // kernel documentation describe the files that it reads.
 func Listener(address string) (pid string) {
-	at, err := netip.ParseAddrPort(address)
+	addr, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return ""
 	}
 	sockets := make(map[string]bool)
 	for _, table := range []string{"tcp", "tcp6", "udp", "udp6"} {
-		addSockets(sockets, table, at)
+		addSockets(sockets, table, addr)
 	}
 	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
 	for _, link := range links {
@@ -43,9 +43,9 @@ func Listener(address string) (pid string) {
 	return ""
 }
 
-// addSockets adds the sockets in /proc/net/TABLE that conflict with the address at. The keys are the link
+// addSockets adds the sockets in /proc/net/TABLE that conflict with addr. The keys are the link
 // targets in /proc/PID/fd.
-func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
+func addSockets(sockets map[string]bool, table string, addr netip.AddrPort) {
 	const listening = "0A" // TCP_LISTEN
 	file, err := os.Open("/proc/net/" + table)
 	if err != nil {
@@ -56,7 +56,7 @@ func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 		// sl local_address rem_address st queues timer retransmits uid timeout inode ...
 		fields := strings.Fields(lines.Text())
 		if len(fields) > 9 && (fields[3] == listening || strings.HasPrefix(table, "udp")) &&
-			overlaps(parseProcNetAddress(fields[1]), at) {
+			overlaps(parseProcNetAddress(fields[1]), addr) {
 			sockets["socket:["+fields[9]+"]"] = true
 		}
 	}

@@ -14,15 +14,15 @@ type PacketConn struct {
 }
 
 // ListenPacket opens a UDP socket. 0.0.0.0 and [::] have the same meaning as for Listen.
-func ListenPacket(at netip.AddrPort) (*PacketConn, error) {
-	conn, err := listenWithIPv4Fallback(at, func(family, address string) (net.PacketConn, error) {
+func ListenPacket(addr netip.AddrPort) (*PacketConn, error) {
+	conn, err := listenWithIPv4Fallback(addr, func(family, address string) (net.PacketConn, error) {
 		return new(net.ListenConfig).ListenPacket(context.Background(), "udp"+family, address)
 	})
 	if err != nil {
 		return nil, err
 	}
 	c := &PacketConn{UDPConn: conn.(*net.UDPConn)}
-	if at.Addr().IsUnspecified() {
+	if addr.Addr().IsUnspecified() {
 		if err := reportDestinations(c.UDPConn); err != nil {
 			c.Close()
 			return nil, err

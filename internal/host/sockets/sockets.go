@@ -13,10 +13,10 @@ import (
 
 // Listen opens a TCP listener. The address 0.0.0.0 means IPv4 only. The address [::] means both families, or
 // IPv4 if the kernel has no IPv6.
-func Listen(at netip.AddrPort) (net.Listener, error) {
+func Listen(addr netip.AddrPort) (net.Listener, error) {
 	config := net.ListenConfig{Control: limitSegments}
 	config.SetMultipathTCP(false) // older kernels reject TCP_MAXSEG on multipath sockets
-	return listenWithIPv4Fallback(at, func(family, address string) (net.Listener, error) {
+	return listenWithIPv4Fallback(addr, func(family, address string) (net.Listener, error) {
 		return config.Listen(context.Background(), "tcp"+family, address)
 	})
 }
@@ -24,14 +24,14 @@ func Listen(at netip.AddrPort) (net.Listener, error) {
 // listenWithIPv4Fallback calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address
 // decide. If the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
 func listenWithIPv4Fallback[Socket any](
-	at netip.AddrPort, listen func(family, address string) (Socket, error),
+	addr netip.AddrPort, listen func(family, address string) (Socket, error),
 ) (Socket, error) {
-	if at.Addr().Is4() { // without "4", Go would also listen on IPv6 for 0.0.0.0
-		return listen("4", at.String())
+	if addr.Addr().Is4() { // without "4", Go would also listen on IPv6 for 0.0.0.0
+		return listen("4", addr.String())
 	}
-	socket, err := listen("", at.String())
-	if at.Addr().IsUnspecified() && errors.Is(err, syscall.EAFNOSUPPORT) {
-		return listen("4", netip.AddrPortFrom(netip.IPv4Unspecified(), at.Port()).String())
+	socket, err := listen("", addr.String())
+	if addr.Addr().IsUnspecified() && errors.Is(err, syscall.EAFNOSUPPORT) {
+		return listen("4", netip.AddrPortFrom(netip.IPv4Unspecified(), addr.Port()).String())
 	}
 	return socket, err
 }

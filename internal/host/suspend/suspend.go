@@ -44,7 +44,7 @@ func (t *CachedTotal) total(apart time.Duration, ask func() time.Duration) time.
 	if last := t.lastReading.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
 		return last.total
 	}
-	now := &lastTotal{apart, ask()}
-	t.lastReading.Store(now)
-	return now.total
+	current := &lastTotal{apart, ask()}
+	t.lastReading.Store(current)
+	return current.total
 }

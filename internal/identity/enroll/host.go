@@ -68,9 +68,9 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 	var asked time.Time // first time that a keeper may have received the request
 	for {
 		var problems []error
-		for _, at := range e.Invitation.Addresses {
+		for _, addr := range e.Invitation.Addresses {
 			attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-			admission, mayHaveArrived, err := e.enrollAt(attempt, at, keys, want)
+			admission, mayHaveArrived, err := e.enrollAt(attempt, addr, keys, want)
 			cancel()
 			if err == nil {
 				return admission, nil
@@ -103,25 +103,25 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 
 // enrollAt makes one attempt at one address. The boolean is true if the keeper may have received the request.
 func (e *Enrollee) enrollAt(
-	ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest,
+	ctx context.Context, addr netip.AddrPort, keys Keys, want KeyRequest,
 ) (_ *Admission, mayHaveArrived bool, err error) {
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	raw, err := e.Dial(connecting, at)
+	raw, err := e.Dial(connecting, addr)
 	if err != nil {
-		return nil, false, noConnectionError(at, err)
+		return nil, false, noConnectionError(addr, err)
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	preamble := keys.NewPreamble()
 	if _, err := raw.Write(preamble[:]); err != nil {
-		return nil, false, e.explainSilence(ctx, at, err)
+		return nil, false, e.explainSilence(ctx, addr, err)
 	}
 	conn := tls.Client(raw, pki.FirstContactTLS())
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, false, e.explainSilence(ctx, at, err)
+		return nil, false, e.explainSilence(ctx, addr, err)
 	}
-	trust, err := e.verifyKeeper(ctx, conn, at, keys)
+	trust, err := e.verifyKeeper(ctx, conn, addr, keys)
 	if err != nil {
 		return nil, false, err
 	}
@@ -135,7 +135,7 @@ func (e *Enrollee) enrollAt(
 	}
 	answer, err := exchangeMessages(conn, request)
 	if err != nil {
-		return nil, true, fmt.Errorf("%w: the connection to %s ended before its answer: %w", ErrUnreachable, at, err)
+		return nil, true, fmt.Errorf("%w: the connection to %s ended before its answer: %w", ErrUnreachable, addr, err)
 	}
 	if answer.Refusal != Granted {
 		if answer.Refusal == CannotSign && want.Agreement == [32]byte{} {
@@ -150,14 +150,14 @@ func (e *Enrollee) enrollAt(
 	}
 	lists, err := readTrustLists(conn)
 	if err != nil {
-		return nil, true, fmt.Errorf("%w: the answer of %s is incomplete: %w", ErrUnreachable, at, err)
+		return nil, true, fmt.Errorf("%w: the answer of %s is incomplete: %w", ErrUnreachable, addr, err)
 	}
 	if err := addTrustLists(trust, lists); err != nil {
-		return nil, true, notKeeperError(at, err)
+		return nil, true, notKeeperError(addr, err)
 	}
 	identity, err := verifyIssued(trust, answer, want, e.Now())
 	if err != nil {
-		return nil, true, notKeeperError(at, err)
+		return nil, true, notKeeperError(addr, err)
 	}
 	keeper := conn.ConnectionState().PeerCertificates[0].Subject.CommonName // verified by verifyKeeper
 	return &Admission{
@@ -223,10 +223,10 @@ func exchangeMessages(conn Conn, request []byte) (*Answer, error) {
 // verifyKeeper reads the keeper's welcome and returns the trust store of the cluster. It checks that the peer
 // knows the invitation and is a node under the invitation's root key. The host sends its request only after
 // this check.
-func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
+func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, addr netip.AddrPort, keys Keys) (*pki.Trust, error) {
 	raw, err := readMessage(conn)
 	if err != nil {
-		return nil, e.explainSilence(ctx, at, err)
+		return nil, e.explainSilence(ctx, addr, err)
 	}
 	hello, err := parseWelcome(raw)
 	if err != nil {
@@ -237,7 +237,7 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 		return nil, err
 	}
 	if !hmac.Equal(hello.Proof[:], computeProof(keys.KeeperKey, channel[:])) {
-		return nil, notKeeperError(at, errors.New("it does not know this invitation"))
+		return nil, notKeeperError(addr, errors.New("it does not know this invitation"))
 	}
 	now := e.Now()
 	ahead := now.Sub(time.UnixMilli(int64(hello.Millis))).Round(time.Second)
@@ -248,77 +248,77 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 		}
 		return nil, &problem.Problem{
 			Err: fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s",
-				ErrClock, ahead.Abs(), side, at),
+				ErrClock, ahead.Abs(), side, addr),
 			Next: "set the clock that is wrong, then paste the same line again: it was not used",
 		}
 	}
 	presented := conn.ConnectionState().PeerCertificates
 	trust, err := pki.FirstContact(hello.Root, presented)
 	if err != nil {
-		return nil, notKeeperError(at, err)
+		return nil, notKeeperError(addr, err)
 	}
 	if !e.Invitation.IsForCluster(trust.Cluster()) {
-		return nil, notKeeperError(at,
+		return nil, notKeeperError(addr,
 			fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
 	}
 	if _, err := trust.VerifyChain(presented, now, pki.KindNode); err != nil {
-		return nil, notKeeperError(at, err)
+		return nil, notKeeperError(addr, err)
 	}
 	return trust, nil
 }
 
 // notKeeperError returns the error for a peer that failed the verification as the keeper.
-func notKeeperError(at netip.AddrPort, err error) error {
+func notKeeperError(addr netip.AddrPort, err error) error {
 	return &problem.Problem{
-		Err:  fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, at, err),
+		Err:  fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, addr, err),
 		Next: "does the keeper have another address now? " + inviteAgainHint,
 	}
 }
 
 // noConnectionError returns the error and the hint for a failed connection.
-func noConnectionError(at netip.AddrPort, err error) error {
+func noConnectionError(addr netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
 	case errors.Is(err, errno.ConnRefused):
 		return &problem.Problem{
-			Err:  fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, at),
-			Next: withPrivateAddressHint(at, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
+			Err:  fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, addr),
+			Next: withPrivateAddressHint(addr, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
 		}
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout():
 		return &problem.Problem{
-			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, at),
-			Next: withPrivateAddressHint(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
+			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, addr),
+			Next: withPrivateAddressHint(addr, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", addr.Port())),
 		}
 	case errors.Is(err, errno.HostUnreachable), errors.Is(err, errno.NetUnreachable),
 		errors.Is(err, errno.AddrNotAvailable):
 		next := "is this host connected to the network?"
-		if at.Addr().Is6() {
+		if addr.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
 		return &problem.Problem{
-			Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, at), Next: withPrivateAddressHint(at, next),
+			Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, addr), Next: withPrivateAddressHint(addr, next),
 		}
 	}
-	return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
+	return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, err)
 }
 
 // withPrivateAddressHint returns the hint next. If the keeper's address is private, it first explains that
 // other networks cannot reach the address.
-func withPrivateAddressHint(at netip.AddrPort, next string) string {
-	if !at.Addr().IsPrivate() {
+func withPrivateAddressHint(addr netip.AddrPort, next string) string {
+	if !addr.Addr().IsPrivate() {
 		return next
 	}
-	return fmt.Sprintf("%s is a private address of the keeper. If this host is in another network, set `advertise` in the keeper's config.yaml to its public address, restart its agent and invite again. Otherwise: %s", at.Addr(), next)
+	return fmt.Sprintf("%s is a private address of the keeper. If this host is in another network, set `advertise` in the keeper's config.yaml to its public address, restart its agent and invite again. Otherwise: %s", addr.Addr(), next)
 }
 
 // explainSilence returns the error and the hint for a connection that ended without a message. A keeper
 // closes the connection silently if the preamble matches no valid invitation.
-func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
+func (e *Enrollee) explainSilence(ctx context.Context, addr netip.AddrPort, err error) error {
 	if late := ctx.Err(); late != nil { // this host closed the connection, not the keeper
-		return noConnectionError(at, late)
+		return noConnectionError(addr, late)
 	}
 	if !isConnectionClosed(err) {
-		return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
+		return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, err)
 	}
 	if ends := e.Invitation.Ends; e.Now().After(ends) {
 		return &problem.Problem{
@@ -329,7 +329,7 @@ func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err er
 	}
 	return &problem.Problem{
 		Err: fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation",
-			ErrUnreachable, at),
+			ErrUnreachable, addr),
 		Next: "was another line made for that name later, or by another keeper? then use that one. Otherwise, " +
 			inviteAgainHint,
 	}

@@ -93,10 +93,10 @@ func (i Invitation) Text() string {
 	}
 	raw = append(raw, i.Secret[:]...)
 	raw = binary.BigEndian.AppendUint32(raw, uint32(i.Ends.Unix()))
-	for _, at := range i.Addresses[:min(len(i.Addresses), MaxAddresses)] {
-		addr := at.Addr().Unmap().WithZone("").AsSlice()
+	for _, address := range i.Addresses[:min(len(i.Addresses), MaxAddresses)] {
+		addr := address.Addr().Unmap().WithZone("").AsSlice()
 		raw = append(append(raw, byte(len(addr))), addr...)
-		raw = binary.BigEndian.AppendUint16(raw, at.Port())
+		raw = binary.BigEndian.AppendUint16(raw, address.Port())
 	}
 	raw = append(raw, checksum(raw)...)
 	return prefix + new(big.Int).SetBytes(raw).Text(textBase)

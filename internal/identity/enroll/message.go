@@ -162,8 +162,8 @@ func (a *Answer) checkAnswer() error {
 	for _, raw := range a.Chain {
 		ok = ok && len(raw) <= maxSignedSize
 	}
-	for _, at := range a.Join {
-		ok = ok && len(at) <= maxAddress
+	for _, addr := range a.Join {
+		ok = ok && len(addr) <= maxAddress
 	}
 	if !ok {
 		return errors.New("answer: outside its limits")

@@ -77,14 +77,14 @@ func (b *Book) Add(now time.Time, more ...Enrollment) {
 
 // Remove removes an enrollment that Add has added, because the host got no certificate. An earlier enrollment with the
 // same key stays.
-func (b *Book) Remove(who Enrollment) {
+func (b *Book) Remove(added Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isWho := func(enrollment Enrollment) bool {
-		return compareIdentity(enrollment, who) == 0 && enrollment.FirstBegin == who.FirstBegin
+	isAdded := func(enrollment Enrollment) bool {
+		return compareIdentity(enrollment, added) == 0 && enrollment.FirstBegin == added.FirstBegin
 	}
-	if slices.ContainsFunc(b.list, isWho) {
-		b.list, b.isDirty = slices.DeleteFunc(slices.Clone(b.list), isWho), true
+	if slices.ContainsFunc(b.list, isAdded) {
+		b.list, b.isDirty = slices.DeleteFunc(slices.Clone(b.list), isAdded), true
 	}
 }
 

@@ -59,11 +59,13 @@ func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 	defer locker.Destroy()
 	a := newArchive()
 	defer func() { clear(a.buffer.Bytes()) }()
-	about, err := json.Marshal(manifest{backupFormat, string(trust.ClusterName()), now.UTC().Truncate(time.Second)})
+	manifestJSON, err := json.Marshal(manifest{
+		backupFormat, string(trust.ClusterName()), now.UTC().Truncate(time.Second),
+	})
 	if err != nil {
 		return nil, err
 	}
-	a.add(fileManifest, 0o600, about)
+	a.add(fileManifest, 0o600, manifestJSON)
 	bundle, err := h.readBundle()
 	if err != nil {
 		return nil, err
@@ -147,8 +149,8 @@ func (h Home) backUpNode(a *archive, order BackupOptions) error {
 		a.addFile(filepath.Join(dir.State(), name), path.Join(dirState, name))
 	}
 	if issued := filepath.Join(dir.Runner(), dirIssued); homeFileExists(issued) {
-		at := func(name string) string { return filepath.Join(dir.Runner(), strings.TrimPrefix(name, dirRunner)) }
-		a.addFolder(at, path.Join(dirRunner, dirIssued), func(string) bool { return false })
+		pathOf := func(name string) string { return filepath.Join(dir.Runner(), strings.TrimPrefix(name, dirRunner)) }
+		a.addFolder(pathOf, path.Join(dirRunner, dirIssued), func(string) bool { return false })
 	}
 	return nil
 }

@@ -75,8 +75,8 @@ func (h Home) tryLockRoot() (release func(), err error) {
 	}
 	locked, err := folder.Stat()
 	if err == nil {
-		var now fs.FileInfo
-		if now, err = os.Stat(folder.Name()); err == nil && !os.SameFile(locked, now) {
+		var info fs.FileInfo
+		if info, err = os.Stat(folder.Name()); err == nil && !os.SameFile(locked, info) {
 			err = fs.ErrNotExist
 		}
 	}

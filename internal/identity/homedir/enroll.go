@@ -89,8 +89,8 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 	}
 	enrollee := &enroll.Enrollee{
 		Invitation: invitation, Now: time.Now, OnRetry: onRetry,
-		Dial: func(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
-			return sockets.Dial(ctx, "tcp", at.String())
+		Dial: func(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+			return sockets.Dial(ctx, "tcp", addr.String())
 		},
 	}
 	err = h.Enroll(ctx, func(keys NewKeys) (_ *IssuedIdentity, err error) {

@@ -30,13 +30,13 @@ func (a Agent) String() string {
 // ParseAgents parses a list of agents with commas between them. It ignores a repeated address. Threat K19: each agent
 // but the first must name its node, because its first call may come when an attacker has that address.
 func ParseAgents(text string) (agents []Agent, err error) {
-	for i, one := range strings.Split(text, ",") {
-		agent, err := ParseAgent(one)
+	for i, item := range strings.Split(text, ",") {
+		agent, err := ParseAgent(item)
 		if err != nil {
 			return nil, err
 		}
 		if i > 0 && agent.Node == "" {
-			return nil, fmt.Errorf("RPC address %q: want NODE@HOST:PORT for each further agent", one)
+			return nil, fmt.Errorf("RPC address %q: want NODE@HOST:PORT for each further agent", item)
 		}
 		if !slices.ContainsFunc(agents, func(a Agent) bool { return a.Addr == agent.Addr }) {
 			agents = append(agents, agent)

@@ -126,8 +126,8 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	if err := checkBan(known, pki.KindClient, order.Name); err != nil {
 		return err
 	}
-	if at, err := netip.ParseAddrPort(order.RPCAddr); err == nil {
-		if node := known.NodeAt(at.Addr()); node != "" {
+	if addr, err := netip.ParseAddrPort(order.RPCAddr); err == nil {
+		if node := known.NodeAt(addr.Addr()); node != "" {
 			order.RPCAddr = node + "@" + order.RPCAddr
 		}
 	}

@@ -41,8 +41,8 @@ func (h Home) LockedBy() string {
 // deviceOf returns the device of a file in the format of /proc/locks, or "" if it is unknown. It does not use
 // stat(2), which reports a different device for Btrfs subvolumes.
 func deviceOf(file *os.File) string {
-	about, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", file.Fd()))
-	_, mount, _ := strings.Cut(string(about), "mnt_id:")
+	fdinfo, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", file.Fd()))
+	_, mount, _ := strings.Cut(string(fdinfo), "mnt_id:")
 	mount, _, _ = strings.Cut(strings.TrimSpace(mount), "\n")
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	for line := range strings.Lines(string(mounts)) {

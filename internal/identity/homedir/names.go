@@ -47,8 +47,8 @@ func (h Home) Holder(dir StateDir, name pki.Name, now time.Time) string {
 			return "this host, since " + formatDate(own.NotBefore.Add(pki.Backdate))
 		}
 	}
-	if at, since, ok := h.readKnownCluster(dir, trust, now).Holder(name); ok {
-		return fmt.Sprintf("the host at %s, since %s", at, formatDate(since))
+	if endpoint, since, ok := h.readKnownCluster(dir, trust, now).Holder(name); ok {
+		return fmt.Sprintf("the host at %s, since %s", endpoint, formatDate(since))
 	}
 	return ""
 }

@@ -129,21 +129,21 @@ func (h Home) loadUnpacked(p *Packed, now time.Time) (got Installation, err erro
 // trustOfBoth checks that a draft belongs to the cluster of h. It returns the trust of h, extended by the roots of the
 // draft.
 func (h Home) trustOfBoth(draft Home, dir StateDir) (*pki.Trust, error) {
-	_, ours, err := h.readFilesAndTrust(dir)
+	_, homeTrust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err
 	}
-	theirs, err := draft.loadTrust()
+	draftTrust, err := draft.loadTrust()
 	if err != nil {
 		return nil, err
 	}
-	if ours.Cluster() != theirs.Cluster() {
+	if homeTrust.Cluster() != draftTrust.Cluster() {
 		return nil, &Problem{
 			Err:  fmt.Errorf("the identity in the input is %w as the node in %s", pki.ErrForeign, h),
 			Next: "nothing was changed; issue it on a host of this cluster, or name another folder by --home",
 		}
 	}
-	return ours, ours.Extend(theirs.Bundle())
+	return homeTrust, homeTrust.Extend(draftTrust.Bundle())
 }
 
 // HasAdminClient reports whether the home has an unexpired client with the grant admin.

@@ -80,11 +80,11 @@ func (h Home) checkSuccessor(draft Home, dir StateDir, trust *pki.Trust, now tim
 	if files, err = h.ReadFiles(dir); err != nil {
 		return err
 	}
-	ours, err := pki.ParseCertificates(files.Certificate)
+	homeCerts, err := pki.ParseCertificates(files.Certificate)
 	if err != nil {
 		return h.damagedFileError(fileNodeCert, err)
 	}
-	own := ours[0]
+	own := homeCerts[0]
 	switch name := own.Subject.CommonName; {
 	case name != string(next.Name):
 		return refuse(fmt.Sprintf("as node %q, and the identity in the input is for %q", name, next.Name),
@@ -105,18 +105,18 @@ func (h Home) resealDraft(draft Home, dir StateDir, unlock Unlock, trust *pki.Tr
 	if !unlock.Set() && credentialPath() == "" {
 		open = h.unlockKeys // the new keys may replace damaged keys
 	}
-	ours, err := open(unlock)
+	homeKey, err := open(unlock)
 	if err != nil {
 		return nil, err
 	}
-	defer ours.Destroy()
-	theirs, err := draft.openMachineKey()
+	defer homeKey.Destroy()
+	draftKey, err := draft.openMachineKey()
 	if err != nil {
 		return nil, err
 	}
-	defer theirs.Destroy()
-	files, err := draft.reencryptFiles(draft.DefaultStateDir(), theirs, ours.Locker)
-	if ring, _, unusable := h.currentKeyring(dir, ours, trust); unusable == nil {
+	defer draftKey.Destroy()
+	files, err := draft.reencryptFiles(draft.DefaultStateDir(), draftKey, homeKey.Locker)
+	if ring, _, unusable := h.currentKeyring(dir, homeKey, trust); unusable == nil {
 		ring.Keyring().Destroy()
 		files = slices.DeleteFunc(files, func(f disk.File) bool {
 			return f.Name == fileKeyring || f.Name == fileKeyringPrevious

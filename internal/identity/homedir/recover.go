@@ -86,10 +86,10 @@ func (h Home) finishReseal() error {
 // isResealLeftover reports whether a reseal, not an operator, created the folder. In that case its node.crt
 // is missing or is a hard link to the current certificate.
 func (h Home) isResealLeftover(folder string) bool {
-	theirs, err := os.Stat(filepath.Join(folder, path.Base(fileNodeCert)))
+	folderInfo, err := os.Stat(filepath.Join(folder, path.Base(fileNodeCert)))
 	if err != nil {
 		return errors.Is(err, os.ErrNotExist) // partly filled or partly removed
 	}
-	ours, err := os.Stat(h.rawPath(fileNodeCert))
-	return err == nil && os.SameFile(ours, theirs)
+	homeInfo, err := os.Stat(h.rawPath(fileNodeCert))
+	return err == nil && os.SameFile(homeInfo, folderInfo)
 }

@@ -131,12 +131,12 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 	if err != nil {
 		return nil, err
 	}
-	who, err := c.Trust.VerifyChain(certs, now, pki.KindClient)
+	identity, err := c.Trust.VerifyChain(certs, now, pki.KindClient)
 	if err != nil {
 		return nil, err
 	}
-	if who.Name != c.Name || !who.Key.Equal(c.Key.Public()) {
-		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, who.Name)
+	if identity.Name != c.Name || !identity.Key.Equal(c.Key.Public()) {
+		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, identity.Name)
 	}
 	if inspected, err := rpcauth.InspectToken(token); err == nil {
 		if err := inspected.CheckRevoked(c.Trust); err != nil {
@@ -167,8 +167,8 @@ func RereadClient(c *Client, now time.Time) *Client {
 	if err != nil {
 		return c
 	}
-	if again, err := withRenewedIdentity(c, rawChain(certs), token, now); err == nil {
-		return again
+	if reloaded, err := withRenewedIdentity(c, rawChain(certs), token, now); err == nil {
+		return reloaded
 	}
 	return c
 }

@@ -108,12 +108,12 @@ func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (
 			return fmt.Errorf("%q: %w", path, err)
 		}
 		defer plain.Destroy()
-		var again bytes.Buffer
-		if err := locker.Seal(&again, plain.Bytes()); err != nil {
+		var reencrypted bytes.Buffer
+		if err := locker.Seal(&reencrypted, plain.Bytes()); err != nil {
 			return err
 		}
 		for _, name := range names {
-			files = append(files, disk.File{Name: name, Content: again.Bytes()})
+			files = append(files, disk.File{Name: name, Content: reencrypted.Bytes()})
 		}
 		return nil
 	}

@@ -41,12 +41,12 @@ func (h Home) Restore(ctx context.Context, order RestoreOptions, now time.Time) 
 	if err := errors.Join(h.checkReplaceable(), h.CheckVacant()); err != nil {
 		return nil, err
 	}
-	about, files, err := openBackup(order)
+	backupInfo, files, err := openBackup(order)
 	if err != nil {
 		return nil, err
 	}
 	defer wipeEntries(files)
-	restored := &RestoreResult{CreatedAt: about.CreatedAt}
+	restored := &RestoreResult{CreatedAt: backupInfo.CreatedAt}
 	err = h.buildAtomically(ctx, func(draft Home) error {
 		if err := draft.unpack(files); err != nil {
 			return err
@@ -200,7 +200,7 @@ func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
 
 // parseBackup parses the tar archive of a backup. It rejects links, special files and paths that lead out of
 // the home.
-func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) {
+func parseBackup(plain []byte) (backupInfo manifest, files []backupEntry, err error) {
 	archive := tar.NewReader(bytes.NewReader(plain))
 	for {
 		header, err := archive.Next()
@@ -208,7 +208,7 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 			break
 		}
 		if err != nil {
-			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
+			return backupInfo, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
 		entry := backupEntry{
 			name:     strings.TrimSuffix(header.Name, "/"),
@@ -218,21 +218,21 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 			entry.name = "."
 		}
 		if !entry.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(entry.name)) {
-			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home",
+			return backupInfo, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home",
 				keyring.ErrForeign, header.Name)
 		}
 		if entry.content, err = io.ReadAll(archive); err != nil {
-			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
+			return backupInfo, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
 		files = append(files, entry)
 	}
-	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &about) != nil {
-		return about, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)
+	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &backupInfo) != nil {
+		return backupInfo, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)
 	}
-	if about.Format != backupFormat {
-		return about, nil, fmt.Errorf("the backup was %w", keyring.ErrNewer)
+	if backupInfo.Format != backupFormat {
+		return backupInfo, nil, fmt.Errorf("the backup was %w", keyring.ErrNewer)
 	}
-	return about, files[1:], nil
+	return backupInfo, files[1:], nil
 }
 
 // unpack writes the files of a backup to a draft (a home under construction).

@@ -30,14 +30,14 @@ func (h Home) NarrowToken(
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
-	if at < 0 {
+	index := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
+	if index < 0 {
 		return nil, &Problem{
 			Err:  fmt.Errorf("no token %.64q was issued here", order.ID),
 			Next: "`secgossip pki list` shows the tokens of this keeper",
 		}
 	}
-	former := all[at]
+	former := all[index]
 	switch {
 	case !rpcauth.Narrower(order.Grants, former.Grants):
 		return nil, &Problem{

@@ -18,18 +18,19 @@ var errNameTaken = errors.New("the name is taken")
 // recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by
 // is the inviting client, or nil if it is unknown.
 func (i *Issuer) recordEnrollment(
-	who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time,
+	enrollment enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time,
 ) enrollments.Enrollment {
 	cert, err := x509.ParseCertificate(chain[0])
 	if err != nil {
-		return who // cannot happen: this issuer has just signed the certificate
+		return enrollment // cannot happen: this issuer has just signed the certificate
 	}
-	who.Begin, who.End, who.FirstBegin = cert.NotBefore.Unix(), cert.NotAfter.Unix(), cert.NotBefore.Unix()
+	enrollment.Begin, enrollment.End, enrollment.FirstBegin = cert.NotBefore.Unix(),
+		cert.NotAfter.Unix(), cert.NotBefore.Unix()
 	if by != nil {
-		who.Inviter, who.InviterKey = by.Subject, by.Key
+		enrollment.Inviter, enrollment.InviterKey = by.Subject, by.Key
 	}
-	i.enrollmentBook.Add(now, who)
-	return who
+	i.enrollmentBook.Add(now, enrollment)
+	return enrollment
 }
 
 // pendingUse is the use of an invitation by a host that has not received its answer yet.
@@ -38,18 +39,18 @@ type pendingUse struct {
 	enrollment    enrollments.Enrollment
 }
 
-// saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an
+// saveInvitationUseLocked replaces the open invitation at index with its used state, and saves the change. On an
 // error nothing changes. After success, Enroll must call finishInvitationUse.
-func (i *Issuer) saveInvitationUseLocked(at int, open invitation, who enrollments.Enrollment) error {
-	former := i.book.openInvitations[at]
+func (i *Issuer) saveInvitationUseLocked(index int, open invitation, enrollment enrollments.Enrollment) error {
+	former := i.book.openInvitations[index]
 	next := i.book
 	next.openInvitations = slices.Clone(next.openInvitations)
-	next.openInvitations[at] = open
+	next.openInvitations[index] = open
 	if err := i.saveLocked(next); err != nil {
-		i.enrollmentBook.Remove(who)
+		i.enrollmentBook.Remove(enrollment)
 		return err
 	}
-	i.pendingUses[who.Key] = pendingUse{former, who}
+	i.pendingUses[enrollment.Key] = pendingUse{former, enrollment}
 	return nil
 }
 
@@ -75,15 +76,15 @@ func (i *Issuer) finishInvitationUse(key [32]byte, failure error) {
 // withoutUse returns a copy of the book in which the pending use is undone.
 func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 	b.openInvitations = slices.Clone(b.openInvitations)
-	for at, open := range b.openInvitations {
+	for index, open := range b.openInvitations {
 		switch {
 		case !slices.Equal(open.Host, made.previousState.Host):
 		case open.Hosts > 0:
-			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(open.Uses), func(by invitationUse) bool {
+			b.openInvitations[index].Uses = slices.DeleteFunc(slices.Clone(open.Uses), func(by invitationUse) bool {
 				return by.Key == made.enrollment.Key
 			})
 		default:
-			b.openInvitations[at] = made.previousState
+			b.openInvitations[index] = made.previousState
 		}
 	}
 	return b
@@ -101,8 +102,8 @@ func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error
 
 // ExchangeEnrollments merges the enrollment list of another keeper and the clients that commands have issued on this
 // host. It returns the encoded list of this keeper.
-func (i *Issuer) ExchangeEnrollments(theirs []byte, byCommands []*rpcauth.Token) ([]byte, error) {
-	more, err := enrollments.Parse(theirs)
+func (i *Issuer) ExchangeEnrollments(peerList []byte, byCommands []*rpcauth.Token) ([]byte, error) {
+	more, err := enrollments.Parse(peerList)
 	if err != nil {
 		return nil, err
 	}

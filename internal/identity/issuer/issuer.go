@@ -199,15 +199,15 @@ func (i *Issuer) trustListMark() []byte {
 // checkInvitationExpiry returns an error if an invitation lasts too long, or outlasts the inviting client by more than
 // enroll.Life. An invitation for a client may last only enroll.Life.
 func checkInvitationExpiry(order *rpcauth.Invitation, now time.Time) error {
-	most := enroll.MaxLife
+	limit := enroll.MaxLife
 	if order.Kind == pki.KindClient {
-		most = enroll.Life
+		limit = enroll.Life
 	}
 	switch {
-	case order.Ends.After(now.Add(most + pki.Tolerance)):
+	case order.Ends.After(now.Add(limit + pki.Tolerance)):
 		return fmt.Errorf("invitation of %q: %w: it is valid until %s, but the limit is %s",
 			order.Name, rpcauth.ErrNotYetValid,
-			order.Ends.Format(time.RFC3339), most)
+			order.Ends.Format(time.RFC3339), limit)
 	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // a default invitation may outlast its inviter
 		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s",
 			order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
@@ -341,27 +341,27 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, pki.Name, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	at := slices.IndexFunc(i.book.openInvitations, func(open invitation) bool {
+	index := slices.IndexFunc(i.book.openInvitations, func(open invitation) bool {
 		return request.Verify(open.verifier(), i.authority.Trust().Cluster()) == nil
 	})
-	if at < 0 {
+	if index < 0 {
 		return nil, "", errUnknownInvitation
 	}
-	if open := i.book.openInvitations[at]; !slices.Equal(open.Mark, i.trustListMark()) {
+	if open := i.book.openInvitations[index]; !slices.Equal(open.Mark, i.trustListMark()) {
 		return nil, cmp.Or(open.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w",
 			pki.ErrNotListed)
 	}
-	if i.book.openInvitations[at].Hosts > 0 {
-		answer, err := i.answerSharedLocked(at, request, inUse, now)
+	if i.book.openInvitations[index].Hosts > 0 {
+		answer, err := i.answerSharedLocked(index, request, inUse, now)
 		return answer, request.Name, err
 	}
-	name := i.book.openInvitations[at].Name
-	answer, err := i.answerLocked(at, request, inUse, now)
+	name := i.book.openInvitations[index].Name
+	answer, err := i.answerLocked(index, request, inUse, now)
 	return answer, name, err
 }
 
-func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
-	open := i.book.openInvitations[at]
+func (i *Issuer) answerLocked(index int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
+	open := i.book.openInvitations[index]
 	switch {
 	case open.isInvitationExpired(now):
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
@@ -391,10 +391,10 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 		return nil, err
 	}
 	open.UsedAt, open.SigningKey, open.Agreement, open.Order = now.Unix(), request.SigningKey, request.Agreement, nil
-	who := i.recordEnrollment(enrollments.Enrollment{
+	enrollment := i.recordEnrollment(enrollments.Enrollment{
 		Kind: open.Kind, Name: open.Name, Key: request.SigningKey, Grants: open.Grants,
 	}, answer.Chain, by, now)
-	return answer, i.saveInvitationUseLocked(at, open, who)
+	return answer, i.saveInvitationUseLocked(index, open, enrollment)
 }
 
 // inviter returns the token of the inviting client, or nil for an invitation from an earlier version. Threat

@@ -36,19 +36,19 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	if len(request.Token) > 0 {
 		former = i.verifyClientRenewal
 	}
-	who, err := former(request, now)
+	identity, err := former(request, now)
 	if err != nil {
 		return nil, fmt.Errorf("renewal: %w", err)
 	}
-	if err := request.Verify(who.key, i.authority.Trust().Cluster()); err != nil {
+	if err := request.Verify(identity.key, i.authority.Trust().Cluster()); err != nil {
 		return nil, err
 	}
 	// Reject old requests, which may be replays.
 	if now.Sub(request.IssuedAt).Abs() > pki.Tolerance {
-		return nil, fmt.Errorf("renewal of %q: signed at %s", who.name, request.IssuedAt.UTC())
+		return nil, fmt.Errorf("renewal of %q: signed at %s", identity.name, request.IssuedAt.UTC())
 	}
-	renewed := &RenewalResult{Name: who.name, ExpiredAt: who.expiredAt}
-	answer, err := who.renew()
+	renewed := &RenewalResult{Name: identity.name, ExpiredAt: identity.expiredAt}
+	answer, err := identity.renew()
 	if err != nil {
 		answer = &enroll.Answer{Refusal: enroll.CannotSign, Detail: enroll.Detail(err)}
 	}

@@ -26,9 +26,9 @@ const nameReservationTime = time.Hour
 // answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
 // when it asks again, and counts once.
 func (i *Issuer) answerSharedLocked(
-	at int, request *enroll.Request, inUse string, now time.Time,
+	index int, request *enroll.Request, inUse string, now time.Time,
 ) (*enroll.Answer, error) {
-	open := i.book.openInvitations[at]
+	open := i.book.openInvitations[index]
 	if open.isInvitationExpired(now) {
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
 	}
@@ -78,10 +78,10 @@ func (i *Issuer) answerSharedLocked(
 		open.Uses = append(slices.Clone(open.Uses),
 			invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
 		// Record the name first, because another host may request it while the file is written.
-		who := i.recordEnrollment(enrollments.Enrollment{
+		enrollment := i.recordEnrollment(enrollments.Enrollment{
 			Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey,
 		}, answer.Chain, order.Token, now)
-		err = i.saveInvitationUseLocked(at, open, who)
+		err = i.saveInvitationUseLocked(index, open, enrollment)
 	} else {
 		err = i.awaitDiskLocked()
 	}

@@ -31,21 +31,21 @@ func (i *Issuer) saveLocked(next invitationBook) error {
 // the changes were undone.
 func (i *Issuer) awaitDiskLocked() error {
 	w := &i.writer
-	mine := w.latestWrite
-	if mine.isDone {
+	ownWrite := w.latestWrite
+	if ownWrite.isDone {
 		return nil
 	}
-	for !mine.isDone {
+	for !ownWrite.isDone {
 		if w.isWriting {
 			w.writeDone.Wait()
 			continue
 		}
-		w.isWriting, w.nextWrite = true, new(batchWrite) // mine was w.nextWrite, the only unfinished write
+		w.isWriting, w.nextWrite = true, new(batchWrite) // ownWrite was w.nextWrite, the only unfinished write
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.writeBook(writing)
 		i.mu.Lock()
-		w.isWriting, mine.isDone, mine.err = false, true, err
+		w.isWriting, ownWrite.isDone, ownWrite.err = false, true, err
 		if err == nil {
 			i.onDisk = writing
 		} else {
@@ -55,5 +55,5 @@ func (i *Issuer) awaitDiskLocked() error {
 		}
 		w.writeDone.Broadcast()
 	}
-	return mine.err
+	return ownWrite.err
 }

@@ -95,8 +95,8 @@ func (r *Renewer) RenewWithRetries(ctx context.Context) bool {
 			r.Logger.Warn("no keeper has renewed the certificate of this node yet",
 				"until", former.NotAfter, "error", err)
 		}
-		again := time.Now().Add(pause).Round(0) // wall clock, which keeps running while the host is suspended
-		if !r.sleepUntil(ctx, func() time.Time { return again }) {
+		retryAt := time.Now().Add(pause).Round(0) // wall clock, which keeps running while the host is suspended
+		if !r.sleepUntil(ctx, func() time.Time { return retryAt }) {
 			return false
 		}
 	}
@@ -157,12 +157,12 @@ const (
 // lifetime, which leaves about 20 attempts in the last third. The error is logged once when the pause reaches
 // that limit, and every attemptsPerLogMessage attempts after the expiry.
 func (r *retryState) planRetry(former *pki.Credential, now time.Time) (pause time.Duration, shouldLog bool) {
-	most, expired := min(former.Term().Life/60, time.Hour), now.After(former.NotAfter)
+	limit, expired := min(former.Term().Life/60, time.Hour), now.After(former.NotAfter)
 	if expired {
-		most = min(most, maxPauseAfterExpiry)
+		limit = min(limit, maxPauseAfterExpiry)
 	}
-	r.pause = min(max(2*r.pause, time.Second), most)
-	shouldLog = expired && r.count%attemptsPerLogMessage == 0 || !expired && !r.hasLogged && r.pause == most
+	r.pause = min(max(2*r.pause, time.Second), limit)
+	shouldLog = expired && r.count%attemptsPerLogMessage == 0 || !expired && !r.hasLogged && r.pause == limit
 	r.count++
 	r.hasLogged = r.hasLogged || shouldLog
 	return r.pause*3/4 + rand.N(r.pause/2), shouldLog
@@ -172,11 +172,11 @@ func (r *retryState) planRetry(former *pki.Credential, now time.Time) (pause tim
 // or a clock change.
 const clockCheckInterval = 10 * time.Second
 
-// sleepUntil sleeps until the time that at returns. It calls at again after each clockCheckInterval and each
-// wake-up. It returns false if ctx ends.
-func (r *Renewer) sleepUntil(ctx context.Context, at func() time.Time) bool {
+// sleepUntil sleeps until the time that deadline returns. It calls deadline again after each clockCheckInterval and
+// each wake-up. It returns false if ctx ends.
+func (r *Renewer) sleepUntil(ctx context.Context, deadline func() time.Time) bool {
 	for {
-		left := time.Until(at())
+		left := time.Until(deadline())
 		if left <= 0 {
 			return ctx.Err() == nil
 		}

@@ -45,10 +45,10 @@ func (c *Conn) MarkHello() {
 // already evicted or released.
 func (c *Conn) Release() bool {
 	c.pool.mu.Lock()
-	held := c.pool.removeLocked(c)
+	hadSlot := c.pool.removeLocked(c)
 	c.pool.mu.Unlock()
 	c.releaseOnce.Do(func() { close(c.releaseCh) })
-	return held
+	return hadSlot
 }
 
 // AtClose registers f to run when the connection is closed. Call it after Release and before another

@@ -20,14 +20,14 @@ func NewFairQueue[K comparable, V any](capacity int) *FairQueue[K, V] {
 	return &FairQueue[K, V]{NewQuota[K](capacity, perSenderLimit(capacity)), make(chan Item[K, V], capacity)}
 }
 
-func perSenderLimit(most int) int { return most * 3 / 4 }
+func perSenderLimit(limit int) int { return limit * 3 / 4 }
 
 // Add queues a value without blocking. It returns false if the queue or the sender's share is full.
-func (q *FairQueue[K, V]) Add(from K, what V) bool {
+func (q *FairQueue[K, V]) Add(from K, item V) bool {
 	if !q.senders.Take(from) {
 		return false
 	}
-	q.items <- Item[K, V]{from, what} // never blocks, because the capacity equals the quota
+	q.items <- Item[K, V]{from, item} // never blocks, because the capacity equals the quota
 	return true
 }
 

@@ -16,13 +16,13 @@ const acceptPause = 100 * time.Millisecond
 // enrolling host may be blocked on a slow disk, and must not delay other connections.
 const evictionTimeout = 100 * time.Millisecond
 
-// Serve accepts connections and calls answer for each in a new goroutine. If a connection gets no slot, Serve
+// Serve accepts connections and calls handle for each in a new goroutine. If a connection gets no slot, Serve
 // calls refused and closes it without a reply. Cancelling ctx closes all connections that occupy a slot.
-// Serve returns after listener is closed and all calls of answer have returned.
+// Serve returns after listener is closed and all calls of handle have returned.
 //
-// answer should call Conn.Release as soon as the peer has authenticated. It must close the connection or pass
+// handle should call Conn.Release as soon as the peer has authenticated. It must close the connection or pass
 // it to a new owner. It must return soon if the connection is closed.
-func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(), answer func(*Conn)) {
+func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(), handle func(*Conn)) {
 	defer context.AfterFunc(ctx, p.closeAll)()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -55,7 +55,7 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 		}
 		running.Go(func() {
 			defer conn.Release()
-			answer(conn)
+			handle(conn)
 		})
 		if ctx.Err() != nil {
 			conn.Close() // closeAll may have run before this connection was added

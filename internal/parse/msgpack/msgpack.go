@@ -17,17 +17,17 @@ var (
 	ErrMalformed = errors.New("not a MessagePack object")
 )
 
-// Append reads one object from in and appends its bytes to dst unchanged. The parameter most limits the size
+// Append reads one object from in and appends its bytes to dst unchanged. limit is the maximum size
 // of the object. Append neither consumes nor waits for bytes after the object. It returns io.ErrUnexpectedEOF
 // if the stream ends early, and other read errors unchanged.
-func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
+func Append(dst []byte, in *bufio.Reader, limit int) ([]byte, error) {
 	for objects := 1; objects > 0; objects-- { // number of objects left to read
 		first, err := in.ReadByte()
 		if err != nil {
 			return nil, toUnexpectedEOF(err)
 		}
 		dst = append(dst, first)
-		most--
+		limit--
 		bytes, more, length := decodeFormat(first)
 		if length > 0 {
 			var size [8]byte
@@ -35,7 +35,7 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 				return nil, toUnexpectedEOF(err)
 			}
 			dst = append(dst, size[8-length:]...)
-			most -= length
+			limit -= length
 			// Capped, so that twice the value fits a 32-bit int.
 			claimed := int(min(binary.BigEndian.Uint64(size[:]), 1<<29))
 			bytes, more = bytes*claimed, more*claimed
@@ -44,7 +44,7 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 			return nil, ErrMalformed
 		}
 		objects += more
-		if bytes+objects-1 > most { // each remaining object needs at least one byte
+		if bytes+objects-1 > limit { // each remaining object needs at least one byte
 			return nil, ErrTooLong
 		}
 		start := len(dst)
@@ -52,7 +52,7 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 		if _, err := io.ReadFull(in, dst[start:]); err != nil {
 			return nil, toUnexpectedEOF(err)
 		}
-		most -= bytes
+		limit -= bytes
 	}
 	return dst, nil
 }

@@ -21,10 +21,10 @@ type LineReader struct {
 	previousRune rune
 }
 
-// NewLineReader returns a Lines that reads from the given reader. most is the maximum length of a line in UTF-8
+// NewLineReader returns a Lines that reads from the given reader. limit is the maximum length of a line in UTF-8
 // bytes.
-func NewLineReader(from io.Reader, most int) *LineReader {
-	return &LineReader{reader: bufio.NewReader(from), maxLength: most, previousRune: '\n'}
+func NewLineReader(from io.Reader, limit int) *LineReader {
+	return &LineReader{reader: bufio.NewReader(from), maxLength: limit, previousRune: '\n'}
 }
 
 // Next returns the next line without its line ending. After ErrLineTooLong or ErrEncoding, the caller can continue

@@ -136,7 +136,8 @@ func (a Action) runAsService(
 		strings.ReplaceAll(program, "$", "$$"), serviceArgument,
 		strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
 	start.WaitDelay = outputWaitTimeout
-	said, startErr := start.CombinedOutput() // systemd-run may fail although the action runs, so only the report counts
+	// Systemd-run may fail although the action runs, so only the report counts.
+	output, startErr := start.CombinedOutput()
 	unix.Close(orders)
 	unix.Close(pipe[1])
 	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // blocks until the service closes the pipe
@@ -149,7 +150,7 @@ func (a Action) runAsService(
 	case err != nil:
 		return serviceReport{}, fmt.Errorf("waiting for the report of systemd: %w", err)
 	case len(text) == 0:
-		return serviceReport{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(said)), startErr)
+		return serviceReport{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(output)), startErr)
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
 		return serviceReport{}, fmt.Errorf("the report of systemd: %w", err)

@@ -78,11 +78,11 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 		return nil, nil, err
 	}
 	defer os.Remove(dir)
-	at, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	dirFD, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer unix.Close(at)
+	defer unix.Close(dirFD)
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, err
@@ -90,12 +90,12 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 	listener = os.NewFile(uintptr(fd), "actions")
 	const name = "socket"
 	// Bind through the folder's descriptor, because a socket path is limited to 107 bytes.
-	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: filepath.Join(descriptorPath("self", at), name)}); err == nil {
-		defer unix.Unlinkat(at, name, 0)
+	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: filepath.Join(descriptorPath("self", dirFD), name)}); err == nil {
+		defer unix.Unlinkat(dirFD, name, 0)
 		err = unix.Listen(fd, 1)
 	}
 	if err == nil {
-		fd, err = unix.Openat(at, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		fd, err = unix.Openat(dirFD, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	}
 	if err != nil {
 		listener.Close()

@@ -67,11 +67,11 @@ func (b *Book) Lookup(id ID) Outcome {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := b.entries[id].Outcome
-	if now == (Outcome{}) && b.pendingCounts[id] > 0 {
-		now.WaitingCount = 1 // a handler may still match
+	current := b.entries[id].Outcome
+	if current == (Outcome{}) && b.pendingCounts[id] > 0 {
+		current.WaitingCount = 1 // a handler may still match
 	}
-	return now
+	return current
 }
 
 // MarkPending records that an event has arrived, but was not yet matched against the handlers. The event
@@ -82,7 +82,7 @@ func (b *Book) MarkPending(key [16]byte, id ID) {
 	if b.pendingEvents == nil {
 		b.pendingEvents, b.pendingCounts = make(map[[16]byte]ID), make(map[ID]int)
 	}
-	if _, again := b.pendingEvents[key]; !again {
+	if _, isPending := b.pendingEvents[key]; !isPending {
 		b.pendingEvents[key] = id
 		b.pendingCounts[id]++
 	}
@@ -110,20 +110,20 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now, known := b.entries[id]
-	f(&now.Outcome)
+	current, known := b.entries[id]
+	f(&current.Outcome)
 	if !known && len(b.entries) >= maxFinished+maxWaiting {
-		return now.Outcome
+		return current.Outcome
 	}
 	if b.entries == nil {
 		b.entries = make(map[ID]entry)
 	}
-	if now.WaitingCount == 0 && !now.isInRing {
-		now.isInRing = true
+	if current.WaitingCount == 0 && !current.isInRing {
+		current.isInRing = true
 		b.finishLocked(id)
 	}
-	b.entries[id] = now
-	return now.Outcome
+	b.entries[id] = current
+	return current.Outcome
 }
 
 // finishLocked adds an event to the ring of finished events. If the ring is full, it removes the oldest event, but
@@ -186,11 +186,11 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 	var all []answerEntry
 	for ; len(question) > 0; question = question[size:] {
 		id := ID(question[:size])
-		now, never := b.Lookup(id), b.Lookup(invertID(id))
-		if now == (Outcome{}) {
+		current, never := b.Lookup(id), b.Lookup(invertID(id))
+		if current == (Outcome{}) {
 			all = append(all, answerEntry{never.DroppedCount, never.RemovedCount, never.MissedCount})
 		} else {
-			all = append(all, answerEntry{now.WaitingCount, now.Runs, now.Failures})
+			all = append(all, answerEntry{current.WaitingCount, current.Runs, current.Failures})
 		}
 	}
 	return cose.Marshal(all)

@@ -27,13 +27,13 @@ type call struct {
 	wantVersion bool
 }
 
-func newCall(host Host, what command, args []string) *call {
-	c := &call{Host: host, command: what, flags: flag.NewFlagSet(what.name, flag.ContinueOnError), args: args}
+func newCall(host Host, cmd command, args []string) *call {
+	c := &call{Host: host, command: cmd, flags: flag.NewFlagSet(cmd.name, flag.ContinueOnError), args: args}
 	c.flags.SetOutput(host.Stderr)
 	c.flags.Usage = func() {} // the exit method prints the help
 	c.flags.BoolVar(&c.wantVersion, "v", false, "")
 	c.flags.BoolVar(&c.wantVersion, "version", false, "")
-	if what.name != "agent" {
+	if cmd.name != "agent" {
 		c.flags.StringVar(&c.rpcAddr, "rpc-addr", os.Getenv("SERF_RPC_ADDR"), "address of the agent's RPC")
 		c.flags.String("rpc-auth", "", "not needed: client/ in the home identifies the caller")
 	}
@@ -41,9 +41,9 @@ func newCall(host Host, what command, args []string) *call {
 }
 
 // repeatedFlag defines a string flag that may be repeated, and returns its values.
-func (c *call) repeatedFlag(name, about string) *[]string {
+func (c *call) repeatedFlag(name, usage string) *[]string {
 	all := new([]string)
-	c.flags.Func(name, about, func(text string) error {
+	c.flags.Func(name, usage, func(text string) error {
 		*all = append(*all, text)
 		return nil
 	})
@@ -131,11 +131,11 @@ func (e prefixedError) Error() string {
 	return e.prefix + ": " + rpc.ErrorText(e.err)
 }
 
-func withPrefix(what string, err error) error {
+func withPrefix(label string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return prefixedError{what, err}
+	return prefixedError{label, err}
 }
 
 func (c *call) connectAsSerf() (serf.Agent, error) {

@@ -81,20 +81,20 @@ func runQueryCommand(c *call) error {
 		Acks      []string
 		Responses map[string]string
 	}{Responses: make(map[string]string)}
-	say := func(format string, args ...any) {}
+	printf := func(format string, args ...any) {}
 	if *format == "text" {
-		say = c.printSerfLine
+		printf = c.printSerfLine
 	}
 	ctx, stop := signal.NotifyContext(c.Read, os.Interrupt)
 	defer stop()
-	err = agent.Query(ctx, q, func() { say("Query '%s' dispatched", q.Name) }, func(r serf.QueryRecord) {
+	err = agent.Query(ctx, q, func() { printf("Query '%s' dispatched", q.Name) }, func(r serf.QueryRecord) {
 		if r.Type == "ack" {
 			result.Acks = append(result.Acks, r.From)
-			say("Ack from '%s'", r.From)
+			printf("Ack from '%s'", r.From)
 			return
 		}
 		result.Responses[r.From] = string(r.Payload)
-		say("Response from '%s': %s", r.From, strings.TrimSuffix(string(r.Payload), "\n"))
+		printf("Response from '%s': %s", r.From, strings.TrimSuffix(string(r.Payload), "\n"))
 	})
 	if ctx.Err() != nil {
 		return errReported
@@ -103,9 +103,9 @@ func runQueryCommand(c *call) error {
 		return withPrefix("Error sending query", err)
 	}
 	if !*noAck {
-		say("Total Acks: %d", len(result.Acks))
+		printf("Total Acks: %d", len(result.Acks))
 	}
-	say("Total Responses: %d", len(result.Responses))
+	printf("Total Responses: %d", len(result.Responses))
 	if *format == "json" {
 		return c.printResultAs("json", result, nil)
 	}

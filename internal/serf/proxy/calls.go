@@ -26,8 +26,8 @@ type call struct {
 // as the reply to the request was sent.
 func (c *connection) startStreamingCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
 	ctx, stop := context.WithCancel(c.ctx)
-	this := &call{command: command, seq: seq, stop: stop}
-	if err := c.registerCall(this); err != nil {
+	streaming := &call{command: command, seq: seq, stop: stop}
+	if err := c.registerCall(streaming); err != nil {
 		stop()
 		c.reply(seq, err)
 		return
@@ -35,7 +35,7 @@ func (c *connection) startStreamingCall(command string, seq uint64, run func(ctx
 	replied := make(chan struct{})
 	silent := time.AfterFunc(beginTimeout, stop)
 	c.tasks.Go(func() {
-		defer c.stopCalls(func(other *call) bool { return other == this })
+		defer c.stopCalls(func(other *call) bool { return other == streaming })
 		began := false
 		err := run(ctx, func() {
 			silent.Stop()
@@ -63,7 +63,7 @@ func (c *connection) startStreamingCall(command string, seq uint64, run func(ctx
 
 // registerCall registers a call. As in Serf, streams need distinct sequence numbers, and a connection can have only
 // one monitor.
-func (c *connection) registerCall(this *call) error {
+func (c *connection) registerCall(streaming *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.calls) >= maxCalls {
@@ -71,23 +71,23 @@ func (c *connection) registerCall(this *call) error {
 	}
 	for _, other := range c.calls {
 		switch {
-		case other.command != this.command:
-		case this.command == "monitor":
+		case other.command != streaming.command:
+		case streaming.command == "monitor":
 			return errMonitorExists
-		case this.command == "stream" && other.seq == this.seq:
+		case streaming.command == "stream" && other.seq == streaming.seq:
 			return errStreamExists
 		}
 	}
-	c.calls = append(c.calls, this)
+	c.calls = append(c.calls, streaming)
 	return nil
 }
 
 // stopCalls stops and unregisters the calls for which the function returns true.
-func (c *connection) stopCalls(which func(*call) bool) {
+func (c *connection) stopCalls(matches func(*call) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = slices.DeleteFunc(c.calls, func(running *call) bool {
-		if which(running) {
+		if matches(running) {
 			running.stop()
 			return true
 		}

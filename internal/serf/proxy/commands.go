@@ -137,9 +137,9 @@ type coordinateReply struct {
 
 func (g *getCoordinate) answer(c *connection, seq uint64) {
 	var known coordinateReply
-	at, err := c.agent.Coordinate(c.ctx, g.Node)
-	if at != nil {
-		known = coordinateReply{Coord: *at, Ok: true}
+	coordinate, err := c.agent.Coordinate(c.ctx, g.Node)
+	if coordinate != nil {
+		known = coordinateReply{Coord: *coordinate, Ok: true}
 	}
 	c.reply(seq, err, known)
 }

@@ -75,7 +75,7 @@ func (c *connection) serveRequests() {
 		}
 		var head header
 		err := requests.read(&head, maxHeader)
-		what, exists := commands[head.Command]
+		cmd, exists := commands[head.Command]
 		switch {
 		case errors.Is(err, errDisconnected):
 			return
@@ -90,13 +90,13 @@ func (c *connection) serveRequests() {
 			c.isFinished = true
 			return
 		}
-		asked := what.request()
-		if !what.hasNoBody {
-			most := maxBody
-			if what.hasPayload && c.isAuthenticated {
-				most = maxBodyWithPayload
+		asked := cmd.request()
+		if !cmd.hasNoBody {
+			limit := maxBody
+			if cmd.hasPayload && c.isAuthenticated {
+				limit = maxBodyWithPayload
 			}
-			if err = requests.read(asked, most); errors.Is(err, errDisconnected) {
+			if err = requests.read(asked, limit); errors.Is(err, errDisconnected) {
 				return
 			}
 			c.isFinished = err != nil
@@ -105,9 +105,9 @@ func (c *connection) serveRequests() {
 		case !c.isAuthenticated && head.Command != "handshake" && head.Command != "auth":
 			c.reply(head.Seq, errAuthRequired) // this error reply has no body, regardless of the command
 		case err != nil:
-			c.reply(head.Seq, err, what.errorBody...)
-		case what.isMutating && !c.allowedCommands[head.Command]:
-			c.reply(head.Seq, notAllowedError(head.Command), what.errorBody...)
+			c.reply(head.Seq, err, cmd.errorBody...)
+		case cmd.isMutating && !c.allowedCommands[head.Command]:
+			c.reply(head.Seq, notAllowedError(head.Command), cmd.errorBody...)
 		default:
 			c.answerMu.Lock()
 			asked.answer(c, head.Seq)

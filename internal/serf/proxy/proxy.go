@@ -127,11 +127,11 @@ func MutatingCommands() []string {
 
 // Listen listens on a loopback address. It returns ErrAddress for any other address.
 func Listen(addr string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(addr)
-	if err != nil || !at.Addr().IsLoopback() {
+	address, err := netip.ParseAddrPort(addr)
+	if err != nil || !address.Addr().IsLoopback() {
 		return nil, fmt.Errorf("%q: %w", addr, ErrAddress)
 	}
-	return net.Listen("tcp", at.String())
+	return net.Listen("tcp", address.String())
 }
 
 // Serve serves programs until ctx ends, and then closes the listener.

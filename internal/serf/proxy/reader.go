@@ -53,13 +53,13 @@ func (r *reader) awaitRequest() error {
 // errMalformedRequest is returned if the input is not a request of Serf's protocol.
 var errMalformedRequest = errors.New("This is not a request of Serf's RPC protocol")
 
-// read decodes one object of at most most bytes. The error is either errDisconnected or a message for the
+// read decodes one object of at most limit bytes. The error is either errDisconnected or a message for the
 // program.
-func (r *reader) read(object any, most int) error {
-	raw, err := msgpack.Append(nil, r.input, most)
+func (r *reader) read(object any, limit int) error {
+	raw, err := msgpack.Append(nil, r.input, limit)
 	switch {
 	case errors.Is(err, msgpack.ErrTooLong):
-		return fmt.Errorf("Request exceeds limit of %d bytes", most)
+		return fmt.Errorf("Request exceeds limit of %d bytes", limit)
 	case errors.Is(err, msgpack.ErrMalformed):
 		return errMalformedRequest
 	case err != nil:

@@ -184,7 +184,7 @@ var evictionRemovals = []removal{
 		id: "K27", effect: "the plan hides a cancelled eviction",
 		file: "secgossip/internal/recovery/cancelled.go", test: "TestPlanNamesEachHostThatReturns",
 		testDir: "secgossip",
-		old:     "p.Cancelled = append(p.Cancelled, one)",
+		old:     "p.Cancelled = append(p.Cancelled, cancellation)",
 		new:     "",
 	},
 	{

@@ -78,8 +78,8 @@ var generalRemovals = []removal{
 	{
 		id: "N12", effect: "a second encoding of a message is accepted",
 		file: "internal/cose/cose.go", test: "TestUnmarshalRefusesASecondEncoding",
-		old: "!bytes.Equal(raw, again)",
-		new: "false && !bytes.Equal(raw, again)",
+		old: "!bytes.Equal(raw, reencoded)",
+		new: "false && !bytes.Equal(raw, reencoded)",
 	},
 	{
 		id: "N13", effect: "TLS 1.2 is allowed",
@@ -288,14 +288,14 @@ var generalRemovals = []removal{
 	{
 		id: "C10", effect: "one sender may fill a whole queue",
 		file: "internal/limit/slots/queue.go", test: "TestFloodingSenderLeavesRoomForOthers",
-		old: "most * 3 / 4",
-		new: "most",
+		old: "limit * 3 / 4",
+		new: "limit",
 	},
 	{
 		id: "C11", effect: "memberlist receives bytes that it would not write",
 		file: "secgossip/internal/guard/message.go", test: "TestPacketThatMemberlistNeverWritesIsRejected",
-		old: "bytes.Equal(again, b)",
-		new: "bytes.Equal(again, b) || true",
+		old: "bytes.Equal(reencoded, b)",
+		new: "bytes.Equal(reencoded, b) || true",
 	},
 	{
 		id: "C12", effect: "control characters reach a handler's environment",
@@ -330,7 +330,7 @@ var generalRemovals = []removal{
 	{
 		id: "C18", effect: "one answer moves a coordinate by any distance",
 		file: "secgossip/internal/members/coordinates.go", test: "TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip",
-		old: "moved <= most",
+		old: "moved <= limit",
 		new: "true",
 	},
 	{

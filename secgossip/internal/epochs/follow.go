@@ -17,14 +17,14 @@ import (
 // applyKeyring passes the current epochs of the keyring to the transport, and then gossips the new statements.
 // Calls are serialized, because a stale list would remove an epoch, and the transport never accepts a removed
 // epoch again.
-func (r *Rotator) applyKeyring(news [][]byte) {
+func (r *Rotator) applyKeyring(newStatements [][]byte) {
 	r.followMu.Lock()
 	defer r.followMu.Unlock()
-	secrets, held := make(map[uint64]seal.EpochSecret), make(map[uint64]Event)
+	secrets, epochEvents := make(map[uint64]seal.EpochSecret), make(map[uint64]Event)
 	for _, info := range r.ledger.file.Keyring().List() {
 		if e := r.ledger.readEpoch(info.Number); e.Number != 0 {
 			secrets[e.Number] = e.Secret
-			held[e.Number] = Event{
+			epochEvents[e.Number] = Event{
 				Number: e.Number, Reason: e.install.Reason, Keeper: e.install.Keeper, Fingerprint: info.Fingerprint,
 			}
 		}
@@ -35,14 +35,14 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 		r.inUse.Store(&epochInUse{primary, time.Now()})
 	}
 	if r.lastEpochs != nil { // the first call only records the initial epochs
-		r.notifyEpochChanges(held, before, primary)
+		r.notifyEpochChanges(epochEvents, before, primary)
 	}
-	r.lastEpochs = held
+	r.lastEpochs = epochEvents
 	r.epochsChangedAt.Store(new(time.Now()))
 	r.transport.SetEpochs(primary, secrets)
 	pace.WakeLoop(r.epochsToReport)
 	pace.WakeLoop(r.epochsToKeep)
-	r.config.EpochQueue.SpreadEach(news)
+	r.config.EpochQueue.SpreadEach(newStatements)
 }
 
 // UsedSince returns when this node switched to its primary epoch, or the zero time if it has no epoch.
@@ -73,23 +73,23 @@ type Event struct {
 	Fingerprint string
 }
 
-// notifyEpochChanges notifies the observer of each difference between lastEpochs and held.
-func (r *Rotator) notifyEpochChanges(held map[uint64]Event, before, primary uint64) {
+// notifyEpochChanges notifies the observer of each difference between lastEpochs and epochEvents.
+func (r *Rotator) notifyEpochChanges(epochEvents map[uint64]Event, before, primary uint64) {
 	notify := func(e Event, action Action) {
 		e.Action = action
 		r.config.Observer.QueueEpochEvent(e)
 	}
 	// Compare fingerprints, because another keeper's epoch may have replaced an epoch of the same number.
-	for _, number := range slices.Sorted(maps.Keys(held)) {
-		if r.lastEpochs[number].Fingerprint != held[number].Fingerprint {
-			notify(held[number], Install)
+	for _, number := range slices.Sorted(maps.Keys(epochEvents)) {
+		if r.lastEpochs[number].Fingerprint != epochEvents[number].Fingerprint {
+			notify(epochEvents[number], Install)
 		}
 	}
-	if e, ok := held[primary]; ok && (before != primary || r.lastEpochs[primary].Fingerprint != e.Fingerprint) {
+	if e, ok := epochEvents[primary]; ok && (before != primary || r.lastEpochs[primary].Fingerprint != e.Fingerprint) {
 		notify(e, Use)
 	}
 	for _, number := range slices.Sorted(maps.Keys(r.lastEpochs)) {
-		if _, ok := held[number]; !ok {
+		if _, ok := epochEvents[number]; !ok {
 			notify(r.lastEpochs[number], Remove)
 		}
 	}

@@ -143,9 +143,9 @@ func (r *Rotator) isAbandoned(install *Statement) bool {
 // replace it. The keeper that signed the revocation gets KeeperCheckInterval to begin that rotation.
 func (r *Rotator) isEpochExposed(now time.Time) bool {
 	sum, since := r.revocations.Checksum()
-	held := now.Sub(since) // negative if the clock was ahead then
+	age := now.Sub(since) // negative if the clock was ahead then
 	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum ||
-		held >= 0 && held < KeeperCheckInterval {
+		age >= 0 && age < KeeperCheckInterval {
 		return false
 	}
 	begun, ok := r.ledger.findUnused(now)

@@ -104,16 +104,18 @@ func (l *Ledger) State() (s transport.State) {
 // Learn verifies and applies pairs of statement and credential, and forwards new statements. It ignores
 // invalid pairs. It returns a request for each announced epoch whose secret is missing.
 func (l *Ledger) Learn(items [][]byte) []wire.SecretRequest {
-	wanted, news := l.learnStatements(items, sync.OnceValue(l.config.Clock.Cluster))
-	if len(news) > 0 {
-		l.onChange(news)
+	wanted, newStatements := l.learnStatements(items, sync.OnceValue(l.config.Clock.Cluster))
+	if len(newStatements) > 0 {
+		l.onChange(newStatements)
 	}
 	return wanted
 }
 
 // learnStatements implements Learn. It calls now only for unknown statements, because computing the cluster
 // time visits all members and gossip delivers each statement many times.
-func (l *Ledger) learnStatements(items [][]byte, now func() time.Time) (wanted []wire.SecretRequest, news [][]byte) {
+func (l *Ledger) learnStatements(
+	items [][]byte, now func() time.Time,
+) (wanted []wire.SecretRequest, newStatements [][]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for pair := range slices.Chunk(items, 2) {
@@ -139,14 +141,14 @@ func (l *Ledger) learnStatements(items [][]byte, now func() time.Time) (wanted [
 		// An install statement is forwarded only after its secret has arrived, because receivers fetch the
 		// secret from the sender.
 		if fresh && s.Action != wire.ActionInstall {
-			news = append(news, pair...)
+			newStatements = append(newStatements, pair...)
 		}
 	}
 	for number, p := range l.pendingEpochs {
 		wanted = append(wanted, wire.SecretRequest{Number: number, Commitment: p.commitment})
 	}
 	slices.SortFunc(wanted, func(a, b wire.SecretRequest) int { return cmp.Compare(a.Number, b.Number) })
-	return wanted, news
+	return wanted, newStatements
 }
 
 // isKnownLocked reports whether an identical statement is stored with an installed or pending epoch.
@@ -215,14 +217,14 @@ func (l *Ledger) HighestRevokedKeeperEpoch() uint64 {
 }
 
 func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error) {
-	epoch, held := l.file.Keyring().Get(s.Number)
+	epoch, isStored := l.file.Keyring().Get(s.Number)
 	primary := l.file.Keyring().Primary()
 	switch {
-	case held && epoch.Secret.Commitment() == s.Commitment:
+	case isStored && epoch.Secret.Commitment() == s.Commitment:
 		return false, nil
-	case held && !winsTieBreak(s.Raw, l.InstallStatement(s.Number).Raw):
+	case isStored && !winsTieBreak(s.Raw, l.InstallStatement(s.Number).Raw):
 		return false, nil // two keepers chose the same number, and the stored epoch wins
-	case s.Number < primary.Number || s.Number == primary.Number && !held:
+	case s.Number < primary.Number || s.Number == primary.Number && !isStored:
 		return false, nil // older than the primary epoch, so not needed
 	}
 	if highest := l.State().HighestEpoch; highest > 0 && s.Number > highest+MaxEpochNumberJump {
@@ -231,7 +233,7 @@ func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error
 	if l.isTooOldLocked(s, now) {
 		return false, errors.New("epoch statement older than the epoch in use")
 	}
-	if _, room := findRoomForEpoch(l.file.Keyring(), s.Number); !held && !room {
+	if _, room := findRoomForEpoch(l.file.Keyring(), s.Number); !isStored && !room {
 		return false, nil // the keyring is full of later epochs
 	}
 	if p := l.pendingEpochs[s.Number]; p != nil &&
@@ -325,8 +327,8 @@ func (l *Ledger) dropOvertakenLocked() {
 
 func (l *Ledger) removeLocked(s *Statement) (bool, error) {
 	primary := l.file.Keyring().Primary().Number
-	epoch, held := l.file.Keyring().Get(s.Number)
-	if !held || epoch.Secret.Commitment() != s.Commitment || s.Number >= primary {
+	epoch, isStored := l.file.Keyring().Get(s.Number)
+	if !isStored || epoch.Secret.Commitment() != s.Commitment || s.Number >= primary {
 		return false, nil
 	}
 	return true, l.updateLocked(func(k *keyring.Keyring) error {
@@ -353,9 +355,9 @@ var ErrUnknownRevocations = errors.New("epoch names revocations that are not kno
 
 // Secret returns the secret of an epoch for a verified member. If this node lacks a revocation that the epoch
 // names, Secret returns ErrUnknownRevocations, because the member might be the revoked node.
-func (l *Ledger) Secret(of wire.SecretRequest) ([]byte, error) {
-	epoch := l.readEpoch(of.Number)
-	if epoch.Number == 0 || epoch.Secret.Commitment() != of.Commitment {
+func (l *Ledger) Secret(request wire.SecretRequest) ([]byte, error) {
+	epoch := l.readEpoch(request.Number)
+	if epoch.Number == 0 || epoch.Secret.Commitment() != request.Commitment {
 		return nil, keyring.ErrUnknownEpoch
 	}
 	if !l.revocations.HasAll(epoch.install.NamedRevocations) {
@@ -394,7 +396,7 @@ func (l *Ledger) Install(asked wire.SecretRequest, raw []byte) error {
 func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statements [][]byte, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if held, ok := l.file.Keyring().Get(number); ok && held.Secret.Commitment() == secret.Commitment() {
+	if stored, ok := l.file.Keyring().Get(number); ok && stored.Secret.Commitment() == secret.Commitment() {
 		return nil, nil // already fetched from another member
 	}
 	p := l.pendingEpochs[number]
@@ -411,7 +413,7 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 	// Use a single write, so that a crash leaves either the whole change or none of it.
 	err = l.updateLocked(func(k *keyring.Keyring) error {
 		add := addEpoch
-		if _, held := k.Get(number); held {
+		if _, isStored := k.Get(number); isStored {
 			add = (*keyring.Keyring).Replace
 		}
 		if err := add(k,
@@ -440,7 +442,7 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 //
 // A node that was offline may have a keyring full of epochs that were never used. If it needs a removed epoch
 // later, it fetches the epoch again.
-func findRoomForEpoch(k *keyring.Keyring, number uint64) (goes uint64, room bool) {
+func findRoomForEpoch(k *keyring.Keyring, number uint64) (dropNumber uint64, room bool) {
 	list := k.List()
 	if len(list) < keyring.MaxEpochs {
 		return 0, true
@@ -455,8 +457,8 @@ func findRoomForEpoch(k *keyring.Keyring, number uint64) (goes uint64, room bool
 
 // addEpoch installs an epoch. If the keyring is full, it first removes a lower epoch.
 func addEpoch(k *keyring.Keyring, e keyring.Epoch) error {
-	if goes, _ := findRoomForEpoch(k, e.Number); goes > 0 {
-		if err := k.Remove(goes); err != nil {
+	if dropNumber, _ := findRoomForEpoch(k, e.Number); dropNumber > 0 {
+		if err := k.Remove(dropNumber); err != nil {
 			return err
 		}
 	}

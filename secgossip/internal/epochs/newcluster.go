@@ -77,7 +77,7 @@ func checkCluster(statements []byte, cluster pki.ClusterID) error {
 func installFirstEpoch(
 	ring *keyring.Keyring, secret *keyring.Secret, founder Founder, trust *pki.Trust, now time.Time,
 ) error {
-	said := wire.Statement{
+	statement := wire.Statement{
 		Number:     1,
 		Commitment: secret.Commitment(),
 		Keeper:     string(founder.Name),
@@ -86,8 +86,8 @@ func installFirstEpoch(
 	}
 	var pairs [][]byte
 	for _, action := range []wire.Action{wire.ActionInstall, wire.ActionUse} {
-		said.Action = action
-		signed, err := signAndVerify(trust, founder.SigningKey, founder.Credential, said)
+		statement.Action = action
+		signed, err := signAndVerify(trust, founder.SigningKey, founder.Credential, statement)
 		if err != nil {
 			return err
 		}

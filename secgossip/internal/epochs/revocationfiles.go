@@ -94,7 +94,7 @@ func (r *Revocations) parseRevocationsFileLocked(body []byte) error {
 	if err != nil || len(items)%2 != 0 {
 		return cmp.Or(err, errors.New("a revocation without its keeper's credential"))
 	}
-	held := make(map[wire.Subject]*VerifiedRevocation)
+	bySubject := make(map[wire.Subject]*VerifiedRevocation)
 	for pair := range slices.Chunk(items, 2) {
 		signed, parseErr := wire.ParseRevocation(pair[0])
 		// The credential was verified before it was written. Verifying it again could fail, because its
@@ -107,9 +107,9 @@ func (r *Revocations) parseRevocationsFileLocked(body []byte) error {
 		if err != nil {
 			return err
 		}
-		revocation.predecessor = held[revocation.Subject].buildPredecessorChain(revocation)
-		held[revocation.Subject] = revocation
+		revocation.predecessor = bySubject[revocation.Subject].buildPredecessorChain(revocation)
+		bySubject[revocation.Subject] = revocation
 	}
-	r.bySubject = held
+	r.bySubject = bySubject
 	return nil
 }

@@ -240,9 +240,9 @@ func (s *revocationSet) addRevocation(r *VerifiedRevocation) {
 //
 // Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by
 // backdating.
-func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now time.Time) *revocationSet {
-	latest := make([]*VerifiedRevocation, 0, len(held))
-	for _, revocation := range held {
+func (r *Revocations) activeSet(bySubject map[wire.Subject]*VerifiedRevocation, now time.Time) *revocationSet {
+	latest := make([]*VerifiedRevocation, 0, len(bySubject))
+	for _, revocation := range bySubject {
 		for revocation != nil && !revocation.IsPermitted(r.config.Trust) {
 			revocation = revocation.predecessor
 		}
@@ -456,14 +456,14 @@ func (r *Revocations) HasAll(named []wire.NamedRevocation) bool {
 // Learn verifies pairs of revocation and credential and ignores invalid pairs. New revocations are forwarded,
 // and are in effect when Learn returns.
 func (r *Revocations) Learn(items [][]byte) {
-	if news := r.learnRevocations(items, sync.OnceValue(r.config.Clock.Cluster)); len(news) > 0 {
-		r.announceNews(news)
+	if revocations := r.learnRevocations(items, sync.OnceValue(r.config.Clock.Cluster)); len(revocations) > 0 {
+		r.announceNews(revocations)
 	}
 }
 
 // learnRevocations implements Learn. It calls now only for unknown revocations, because computing the cluster
 // time is expensive.
-func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (news []*VerifiedRevocation) {
+func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (revocations []*VerifiedRevocation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var fresh []*VerifiedRevocation
@@ -490,30 +490,31 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.IssuedAt.Compare(b.IssuedAt) })
 	for _, revocation := range fresh {
 		if r.acceptLocked(revocation, now()) {
-			news = append(news, revocation)
+			revocations = append(revocations, revocation)
 		}
 	}
-	if len(news) > 0 {
+	if len(revocations) > 0 {
 		r.enactLocked(now())
 	}
-	return news
+	return revocations
 }
 
 // isKnownLocked reports whether this revocation or a later revocation of the same subject is stored. It does
 // not verify a signature.
 func (r *Revocations) isKnownLocked(signed wire.SignedRevocation) bool {
-	held := r.bySubject[signed.Subject]
-	return held != nil && !(&VerifiedRevocation{Revocation: signed.Revocation, digest: signed.Digest}).isLaterThan(held)
+	stored := r.bySubject[signed.Subject]
+	return stored != nil &&
+		!(&VerifiedRevocation{Revocation: signed.Revocation, digest: signed.Digest}).isLaterThan(stored)
 }
 
 // acceptLocked stores a revocation if it would take effect and the limit allows it. It reports whether it
 // stored the revocation.
 func (r *Revocations) acceptLocked(revocation *VerifiedRevocation, now time.Time) bool {
-	held := r.bySubject[revocation.Subject]
-	if held != nil && !revocation.isLaterThan(held) {
+	stored := r.bySubject[revocation.Subject]
+	if stored != nil && !revocation.isLaterThan(stored) {
 		return false
 	}
-	revocation.predecessor = held.buildPredecessorChain(revocation)
+	revocation.predecessor = stored.buildPredecessorChain(revocation)
 	r.bySubject[revocation.Subject] = revocation
 	all := r.activeSet(r.bySubject, now).list
 	full := len(all) > wire.MaxRevocations
@@ -523,8 +524,8 @@ func (r *Revocations) acceptLocked(revocation *VerifiedRevocation, now time.Time
 	}
 	if full || !slices.Contains(all, revocation) {
 		delete(r.bySubject, revocation.Subject)
-		if held != nil {
-			r.bySubject[revocation.Subject] = held
+		if stored != nil {
+			r.bySubject[revocation.Subject] = stored
 		}
 		return false
 	}
@@ -543,9 +544,9 @@ func (r *VerifiedRevocation) buildPredecessorChain(later *VerifiedRevocation) *V
 	}
 	var former *VerifiedRevocation
 	for _, revocation := range slices.Backward(kept) {
-		again := *revocation // copy, because the original belongs to another chain
-		again.predecessor = former
-		former = &again
+		clone := *revocation // copy, because the original belongs to another chain
+		clone.predecessor = former
+		former = &clone
 	}
 	return former
 }
@@ -602,22 +603,22 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 	return nil
 }
 
-func (r *Revocations) notifyObserver(news [][]byte) {
+func (r *Revocations) notifyObserver(revocations [][]byte) {
 	if r.config.Observer != nil {
-		r.config.Observer.NoteRevocations(news)
+		r.config.Observer.NoteRevocations(revocations)
 	}
 }
 
 // announceNews logs each new revocation, and then notifies the observer. For a large batch, such as a new member
 // receives, it logs only the count.
-func (r *Revocations) announceNews(news []*VerifiedRevocation) {
-	defer r.notifyObserver(encodeRevocationPairs(news))
+func (r *Revocations) announceNews(revocations []*VerifiedRevocation) {
+	defer r.notifyObserver(encodeRevocationPairs(revocations))
 	const most = 8
-	if len(news) > most {
-		r.config.Logger.Info("revocations learned", slog.Int("count", len(news)))
+	if len(revocations) > most {
+		r.config.Logger.Info("revocations learned", slog.Int("count", len(revocations)))
 		return
 	}
-	for _, revocation := range news {
+	for _, revocation := range revocations {
 		r.config.Logger.Info("identity revoked", slog.String("verb", revocation.Verb.String()),
 			slog.String("subject", revocation.Name),
 			slog.String("keeper", revocation.Keeper), slog.String("reason", revocation.Reason))

@@ -217,7 +217,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 	ctx, cancel := context.WithTimeout(ctx, RotateDeadline)
 	defer cancel()
 	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
-	told := make(map[pki.Name]bool)
+	notified := make(map[pki.Name]bool)
 	report(Progress{Node: string(r.config.Name), Step: step})
 	reached := make(map[pki.Name]bool)
 	reach := func(name pki.Name) {
@@ -247,7 +247,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 		if len(reached) > before {
 			quiet.Reset(reportWithin)
 		}
-		r.sendStatement(waiting, told, payload)
+		r.sendStatement(waiting, notified, payload)
 		select {
 		case <-ctx.Done():
 		case <-r.progress:
@@ -264,17 +264,17 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 
 // sendStatement sends a statement directly to waiting members, so that at most maxDirectSends of them have it
 // outstanding. Gossip reaches the remaining members and covers lost packets.
-func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, payload []byte) {
+func (r *Rotator) sendStatement(waiting []*guard.Peer, notified map[pki.Name]bool, payload []byte) {
 	left := maxDirectSends
 	for _, p := range waiting {
-		if told[p.Name] {
+		if notified[p.Name] {
 			left--
 		}
 	}
 	for _, p := range waiting {
-		if left > 0 && !told[p.Name] {
+		if left > 0 && !notified[p.Name] {
 			left--
-			told[p.Name] = true
+			notified[p.Name] = true
 			_ = r.transport.Send(p, wire.PacketEpochs, payload)
 		}
 	}

@@ -45,15 +45,15 @@ func newKeeperTurns() *keeperTurns {
 
 // shouldAct reports whether a task is due and the preceding keepers have had their time. before is the number
 // of these keepers.
-func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
+func (t *keeperTurns) shouldAct(job task, due bool, before int) bool {
 	if !due {
-		delete(t.dueSince, what)
+		delete(t.dueSince, job)
 		return false
 	}
-	if _, known := t.dueSince[what]; !known {
-		t.dueSince[what] = time.Now()
+	if _, known := t.dueSince[job]; !known {
+		t.dueSince[job] = time.Now()
 	}
-	return time.Since(t.dueSince[what]) >= time.Duration(before)*TakeoverDelay
+	return time.Since(t.dueSince[job]) >= time.Duration(before)*TakeoverDelay
 }
 
 // hasRotatedFor reports whether this node has already rotated for these revocations and is not the first
@@ -64,18 +64,18 @@ func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.Revocations
 
 // noteAttempt records the result of a task. It rate-limits the log messages about a lasting failure. It ignores
 // ErrUnwritten, which is already logged.
-func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string, err error) {
+func (t *keeperTurns) noteAttempt(job task, logger *slog.Logger, message string, err error) {
 	if errors.Is(err, ErrUnwritten) {
 		return
 	}
-	if t.failures[what] == nil {
-		t.failures[what] = new(retry.Reminder)
+	if t.failures[job] == nil {
+		t.failures[job] = new(retry.Reminder)
 	}
-	if t.failures[what].IsDue(err, time.Now()) {
+	if t.failures[job].IsDue(err, time.Now()) {
 		logger.Error(message, slog.Any("error", err))
 	}
 	if err == nil {
-		delete(t.dueSince, what) // the preceding keepers get their full delay again
+		delete(t.dueSince, job) // the preceding keepers get their full delay again
 	}
 }
 

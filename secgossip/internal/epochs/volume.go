@@ -44,21 +44,21 @@ const (
 // EncryptedPacketCount returns the known number of packets that the cluster has encrypted in an epoch. It adds this
 // node's count and the last reported counts of the live members that use the epoch.
 func (r *Rotator) EncryptedPacketCount(number uint64, age time.Duration) uint64 {
-	var said []uint64
+	var counts []uint64
 	for _, p := range r.config.Members.Peers() {
 		if state := r.transport.PeerStatus(p).State; state.PrimaryEpoch == number {
-			said = append(said, state.SealedCount)
+			counts = append(counts, state.SealedCount)
 		}
 	}
-	return sumPacketCounts(r.transport.SealedCount(number), said, age)
+	return sumPacketCounts(r.transport.SealedCount(number), counts, age)
 }
 
 // sumPacketCounts returns the sum of the local count and the reported counts. It caps each reported count at
 // maxSealRate times the age of the epoch.
-func sumPacketCounts(own uint64, said []uint64, age time.Duration) uint64 {
-	most := uint64(min(max(age, 0), maxCountedEpochAge)/time.Second) * maxSealRate
-	for _, sealed := range said {
-		own += min(sealed, most)
+func sumPacketCounts(own uint64, counts []uint64, age time.Duration) uint64 {
+	limit := uint64(min(max(age, 0), maxCountedEpochAge)/time.Second) * maxSealRate
+	for _, sealed := range counts {
+		own += min(sealed, limit)
 	}
 	return own
 }

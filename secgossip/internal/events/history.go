@@ -47,9 +47,9 @@ var errVerifierBusy = errors.New("this node is busy with earlier events")
 // signatures. It calls send with one frame of events at a time. Expired and unexpired events never share a
 // frame. An error of send ends the transfer.
 func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
-	theirs := make(map[wire.Origin]wire.SummaryEntry, len(request.Summary.Entries))
+	peerEntries := make(map[wire.Origin]wire.SummaryEntry, len(request.Summary.Entries))
 	for _, e := range request.Summary.Entries {
-		theirs[e.Origin] = e
+		peerEntries[e.Origin] = e
 	}
 	var items [][]byte
 	size, areExpired := 0, false
@@ -66,7 +66,7 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 		if err != nil || !isInRange(marked.Origin, request.Summary) {
 			return nil
 		}
-		entry, known := theirs[marked.Origin]
+		entry, known := peerEntries[marked.Origin]
 		expired := !now.Before(e.expiresAt)
 		if known && entry.Has(marked.Sequence) || !known && expired && e.expiresAt.Before(request.StartTime) {
 			return nil
@@ -94,12 +94,12 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
 	request := wire.HistoryRequest{StartTime: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
-		patience := time.NewTimer(historyQueueTimeout)
-		defer patience.Stop()
+		timer := time.NewTimer(historyQueueTimeout)
+		defer timer.Stop()
 		for _, item := range items {
 			select {
 			case b.streamQueue <- incomingEvent{raw: item, isRepair: true, isExpired: expired}:
-			case <-patience.C:
+			case <-timer.C:
 				return errVerifierBusy
 			case <-b.ctx.Done():
 				return b.ctx.Err()

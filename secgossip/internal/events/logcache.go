@@ -13,11 +13,11 @@ import (
 
 // eventsLackedBy returns the cached events that are missing from a member's summary, like store.eventsLackedBy. If
 // the member may lack an event of an earlier run, it first loads these events from the log.
-func (b *Bus) eventsLackedBy(t wire.Summary, most int, age time.Duration) (items [][]byte, lacking bool) {
+func (b *Bus) eventsLackedBy(t wire.Summary, limit int, age time.Duration) (items [][]byte, lacking bool) {
 	if b.store.isUncachedEventLacked(t) {
 		b.cacheOnce.Do(b.cacheLoggedEvents)
 	}
-	return b.store.eventsLackedBy(t, most, age, b.config.Now())
+	return b.store.eventsLackedBy(t, limit, age, b.config.Now())
 }
 
 // cacheLoggedEvents copies the valid events of earlier runs from the log to the store.

@@ -79,14 +79,14 @@ func (l *log) listObsoleteParts() (parts []obsoletePart) {
 // restoreObsoletePart finds the obsolete part of a file in the index, and reports whether that succeeded. If the
 // clock was set back, the events of the part may be valid again.
 func (l *log) restoreObsoletePart(f *logFile, index []obsoletePart, now time.Time) bool {
-	at := slices.IndexFunc(index, func(part obsoletePart) bool { return part.Number == f.number })
-	if at < 0 || now.UnixMilli() < index[at].ExpiresAt {
+	position := slices.IndexFunc(index, func(part obsoletePart) bool { return part.Number == f.number })
+	if position < 0 || now.UnixMilli() < index[position].ExpiresAt {
 		return false
 	}
-	if first, err := l.readFirstEntry(f); err != nil || !bytes.Equal(first, index[at].FirstEntry) {
+	if first, err := l.readFirstEntry(f); err != nil || !bytes.Equal(first, index[position].FirstEntry) {
 		return false
 	}
-	f.obsoletePart, f.expiresAt = index[at], time.UnixMilli(index[at].ExpiresAt)
+	f.obsoletePart, f.expiresAt = index[position], time.UnixMilli(index[position].ExpiresAt)
 	return true
 }
 

@@ -38,25 +38,25 @@ func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
 func (o *origins) hasJustStarted() bool { return o.now().Sub(o.startTime) < MissingAfter }
 
 // updateOrigin stores the new record of a node, so that its origin signatures can be verified.
-func (o *origins) updateOrigin(before, now *guard.Peer) {
+func (o *origins) updateOrigin(before, current *guard.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if before != nil && before.Key() != now.Key() {
+	if before != nil && before.Key() != current.Key() {
 		o.forgetLocked(wire.OriginHint(before.Key()))
 	}
 	// Nodes that the roster has forgotten stay until the map is large, because their events may still be in
 	// transit.
 	if len(o.nodes) >= 2*wire.MaxRecords {
 		for hint, p := range o.nodes {
-			if held := o.roster.Get(p.Name); held == nil || held.Key() != p.Key() {
+			if stored := o.roster.Get(p.Name); stored == nil || stored.Key() != p.Key() {
 				o.forgetLocked(hint)
 			}
 		}
 	}
-	hint := wire.OriginHint(now.Key())
-	o.nodes[hint] = now
+	hint := wire.OriginHint(current.Key())
+	o.nodes[hint] = current
 	// Assume that a node which appears shortly after the local start was running before it.
-	if start := wire.RunID(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
+	if start := wire.RunID(current.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
 		o.earlierRuns[hint] = preexistingRun{runID: start}
 	}
 }
@@ -90,10 +90,10 @@ func (o *origins) baselineFor(m wire.OriginSequence) (known originBaseline) {
 
 // skipCoveredEvents records that this node need not wait for the events that a member's summary covers. The
 // caller has found that the member has no event to send.
-func (o *origins) skipCoveredEvents(theirs wire.Summary) {
+func (o *origins) skipCoveredEvents(peerSummary wire.Summary) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, e := range theirs.Entries {
+	for _, e := range peerSummary.Entries {
 		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.RunID && ran.completeBelow < e.NextSequence {
 			ran.completeBelow = e.NextSequence
 			o.earlierRuns[e.Node] = ran

@@ -87,7 +87,7 @@ var errClientPayloadsFull = fmt.Errorf(
 // clientShare returns the part of a limit that one client may use. Payloads that were loaded from disk count
 // for no client, because their clients are unknown. So a client may exceed its share until these payloads are
 // a minute old.
-func clientShare(most int) int { return most * 3 / 4 }
+func clientShare(limit int) int { return limit * 3 / 4 }
 
 func newPayloads(folder string) *payloads {
 	p := &payloads{
@@ -269,11 +269,11 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 	}
 	mayGo := func(h *storedPayload) bool { return h.isEvictable(now) && !p.isNeeded(h.digest, h.isFromEarlierRun) }
 	all, own := p.usageLocked(client, func(h *storedPayload) bool { return !h.isEvictable(now) || mayGo(h) })
-	take := func(goes func(*storedPayload) bool) {
+	take := func(canDrop func(*storedPayload) bool) {
 		for e := p.byAge.Front(); e != nil; {
 			h := e.Value.(*storedPayload)
 			e = e.Next()
-			if !mayGo(h) || !goes(h) {
+			if !mayGo(h) || !canDrop(h) {
 				continue
 			}
 			p.removeLocked(h)
@@ -303,12 +303,12 @@ func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 // put stores a payload until expires, and counts it for client. The caller must have checked the digest. On
 // success the payload is on disk, if there is a state folder. The error is ErrBusy or a write error.
 func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, expires, now time.Time) error {
-	patience := time.NewTimer(payloadWait)
-	defer patience.Stop()
+	timer := time.NewTimer(payloadWait)
+	defer timer.Stop()
 	select {
 	case <-p.writeToken:
 		defer func() { p.writeToken <- struct{}{} }()
-	case <-patience.C:
+	case <-timer.C:
 		return ErrBusy
 	}
 	next := &storedPayload{digest: digest, client: client, size: len(content), expiresAt: expires, storedAt: now}

@@ -62,15 +62,15 @@ func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []b
 // and payloads.
 func (b *Bus) repairLoop() {
 	tick := time.After(summaryInterval)
-	var news <-chan struct{} // signals the end of a quiet period; nil outside of one
+	var quietEnded <-chan struct{} // signals the end of a quiet period; nil outside of one
 	answerRate := slots.NewRateLimit[pki.Name](maxSummariesPerSecond, time.Second)
 	tidied := time.Now()
 	for {
 		select {
 		case <-b.ctx.Done():
 			return
-		case <-news:
-			tick, news = time.After(summaryInterval), nil
+		case <-quietEnded:
+			tick, quietEnded = time.After(summaryInterval), nil
 		case <-tick:
 			b.journal.Expire(b.config.Now())
 			over := b.journal.SteadyTime(b.config.Now())
@@ -89,8 +89,8 @@ func (b *Bus) repairLoop() {
 			for _, peer := range b.config.Members.RandomPeers(1) {
 				b.sendSummaries(peer, wire.PacketSummary)
 			}
-			if tick, news = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
-				tick, news = time.After(quietInterval), b.store.activity
+			if tick, quietEnded = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
+				tick, quietEnded = time.After(quietInterval), b.store.activity
 			}
 		case t := <-b.summaries:
 			// Threat C10: the rate of answers to each member is limited.

@@ -72,12 +72,12 @@ func (b *Bus) deliverUndelivered() {
 		return
 	}
 	b.tasks.Go(func() {
-		for again := retry.NewTimer(verifyRetry, verifyRetryMax); len(later) > 0; later = b.redeliver(later) {
-			again.RecordFailure()
+		for retryTimer := retry.NewTimer(verifyRetry, verifyRetryMax); len(later) > 0; later = b.redeliver(later) {
+			retryTimer.RecordFailure()
 			select {
 			case <-b.ctx.Done():
 				return
-			case <-again.C:
+			case <-retryTimer.C:
 			}
 		}
 	})
@@ -113,9 +113,9 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 	for _, event := range valid { // may block while handlers are busy
 		b.deliverAccepted(event)
 	}
-	for what, count := range invalid {
+	for kind, count := range invalid {
 		b.logger.Warn("events from before this start are no longer valid: handlers do not run for them",
-			slog.Int("count", count), slog.String("error", what))
+			slog.Int("count", count), slog.String("error", kind))
 	}
 	return later
 }

@@ -205,13 +205,14 @@ func (s *store) addEvent(
 		alone = []Event{event}
 		o.unsavedExpiries[m.Sequence] = event.Expires
 	}
-	if held := o.bySequence[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
+	if stored := o.bySequence[m.Sequence]; stored != nil &&
+		!bytes.Equal(stored.raw[wire.OriginSignatureSize:], m.Event) {
 		// The origin used one sequence number for two events. Deliver both, because a client signed each.
 		// Only the first is stored for repair.
 		s.counts.sequenceForks.Add(1)
 		return alone, !known
 	}
-	at, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int {
+	index, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int {
 		return cmp.Compare(w.sequence, sequence)
 	})
 	if waits {
@@ -224,7 +225,7 @@ func (s *store) addEvent(
 		}
 		return alone, !known
 	}
-	if at == 0 && len(o.waitingEvents) > 0 {
+	if index == 0 && len(o.waitingEvents) > 0 {
 		o.lastGapFilled = now
 	}
 	s.addSequenceLocked(o, m.Sequence)
@@ -237,7 +238,7 @@ func (s *store) addEvent(
 	if known && event.needsPayload { // the event already waits under another origin signature
 		delete(o.unsavedExpiries, m.Sequence)
 	} else if wanted {
-		o.waitingEvents = slices.Insert(o.waitingEvents, at, waitingEvent{m.Sequence, event, now})
+		o.waitingEvents = slices.Insert(o.waitingEvents, index, waitingEvent{m.Sequence, event, now})
 	}
 	// An earlier event is missing; skip the scan of all waiting events.
 	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom {
@@ -309,9 +310,9 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 
 // restoreOriginLocked returns the state of an origin that is known from an earlier run. It marks the origin
 // as active at the given time, and stops waiting for events below sequence.
-func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
-	o := s.originLocked(origin, originBaseline{}, heard)
-	o.lastActive = laterOf(o.lastActive, heard)
+func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, lastSeen time.Time) *originEvents {
+	o := s.originLocked(origin, originBaseline{}, lastSeen)
+	o.lastActive = laterOf(o.lastActive, lastSeen)
 	o.stopWaitingLocked(sequence)
 	return o
 }
@@ -727,29 +728,29 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 // events fit the given limit in bytes, and are in sequence order for each origin. The origin with the oldest missing
 // event comes first. lacking reports whether the member has events that this node lacks.
 func (s *store) eventsLackedBy(
-	t wire.Summary, most int, age time.Duration, now time.Time,
+	t wire.Summary, limit int, age time.Duration, now time.Time,
 ) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lacking = slices.ContainsFunc(t.Entries, s.lacksListedEventLocked)
-	theirs := make(map[wire.Origin]wire.SummaryEntry, len(t.Entries))
+	peerEntries := make(map[wire.Origin]wire.SummaryEntry, len(t.Entries))
 	for _, e := range t.Entries {
-		theirs[e.Origin] = e
+		peerEntries[e.Origin] = e
 	}
 	var byOrigin [][]*storedEvent
 	for origin, o := range s.origins {
 		if !isInRange(origin, t) || len(o.bySequence) == 0 {
 			continue
 		}
-		e, known := theirs[origin]
+		e, known := peerEntries[origin]
 		if known && e.NextSequence >= o.nextSequence && len(o.laterSequences) == 0 {
 			continue
 		}
 		var missing []*storedEvent
-		for sequence, held := range o.bySequence {
-			isSendable := now.Before(held.expiresAt) && now.UnixMilli()-held.storedAt >= age.Milliseconds()
+		for sequence, stored := range o.bySequence {
+			isSendable := now.Before(stored.expiresAt) && now.UnixMilli()-stored.storedAt >= age.Milliseconds()
 			if isSendable && !(known && e.Has(sequence)) {
-				missing = append(missing, held)
+				missing = append(missing, stored)
 			}
 		}
 		if len(missing) > 0 {
@@ -758,11 +759,11 @@ func (s *store) eventsLackedBy(
 		}
 	}
 	slices.SortFunc(byOrigin, func(a, b []*storedEvent) int { return cmp.Compare(a[0].storedAt, b[0].storedAt) })
-	for _, held := range slices.Concat(byOrigin...) {
-		if most -= len(held.raw); most < 0 {
+	for _, stored := range slices.Concat(byOrigin...) {
+		if limit -= len(stored.raw); limit < 0 {
 			break
 		}
-		items = append(items, held.raw)
+		items = append(items, stored.raw)
 	}
 	return items, lacking
 }

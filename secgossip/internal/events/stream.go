@@ -30,10 +30,10 @@ func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 
 // EventsMissingFrom returns the cached events that a member's summary does not list, up to the given limit in
 // bytes.
-func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
-	items, _ := b.eventsLackedBy(theirs, most, 0)
+func (b *Bus) EventsMissingFrom(peerSummary wire.Summary, limit int) [][]byte {
+	items, _ := b.eventsLackedBy(peerSummary, limit, 0)
 	for i, item := range items { // count the length prefixes too
-		if most -= wire.LengthSize + len(item); most < 0 || i >= wire.MaxRepairItems {
+		if limit -= wire.LengthSize + len(item); limit < 0 || i >= wire.MaxRepairItems {
 			return items[:i]
 		}
 	}
@@ -55,13 +55,13 @@ func (b *Bus) requestSync(m syncRequest) {
 	}
 }
 
-// Take queues for verification the events that a member sent in response to this node's summary (mine). If the
+// Take queues for verification the events that a member sent in response to ownSummary. If the
 // member has more events, Take requests another stream. Streams have their own queue, so that gossip always gets
 // half of eventLoop's time.
-func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
+func (b *Bus) Take(from *guard.Peer, ownSummary, peerSummary wire.Summary, items [][]byte) {
 	if len(items) == 0 {
-		b.origins.skipCoveredEvents(theirs)
-		if b.needsCatchUp.Load() || b.store.lacksEvents(theirs) {
+		b.origins.skipCoveredEvents(peerSummary)
+		if b.needsCatchUp.Load() || b.store.lacksEvents(peerSummary) {
 			b.requestSync(syncRequest{peer: from})
 		}
 		return
@@ -80,8 +80,8 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 			return
 		}
 	}
-	lacks := b.store.lacksEvents(theirs)
-	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, mine.Entries)
+	lacks := b.store.lacksEvents(peerSummary)
+	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, ownSummary.Entries)
 	if b.needsCatchUp.Load() || lacks {
 		b.requestSync(syncRequest{peer: from, hadNewEvents: brought && lacks})
 	}

@@ -71,13 +71,13 @@ func (s *Store) AddValue(name string, text []byte, client Client) {
 
 // leastNeeded returns the index of the value that has lasted for the smallest part of its age. So a flood of changes
 // does not displace an earlier value. If no value was replaced, it returns the newest value.
-func leastNeeded(all []Value, now observation) int {
+func leastNeeded(all []Value, current observation) int {
 	least, smallest := len(all)-1, math.Inf(1)
 	for i, v := range all {
-		if v.Mark != now.Mark { // a trust list has ended the value
+		if v.Mark != current.Mark { // a trust list has ended the value
 			return i
 		}
-		if part := float64(v.Lasted) / float64(max(1, now.Milli-v.Milli)); v.Lasted > 0 && part < smallest {
+		if part := float64(v.Lasted) / float64(max(1, current.Milli-v.Milli)); v.Lasted > 0 && part < smallest {
 			least, smallest = i, part
 		}
 	}

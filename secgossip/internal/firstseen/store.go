@@ -52,8 +52,9 @@ type Revocation struct {
 }
 
 // RevokesIdentity reports whether r revokes the name or key of an identity that was issued at the given time.
-func (r *Revocation) RevokesIdentity(one *Identity, issued time.Time) bool {
-	return (r.Kind == one.Kind && r.Name == one.Name || r.Key == one.Key) && issued.UnixMilli() < r.IssuedBefore
+func (r *Revocation) RevokesIdentity(identity *Identity, issued time.Time) bool {
+	return (r.Kind == identity.Kind && r.Name == identity.Name || r.Key == identity.Key) &&
+		issued.UnixMilli() < r.IssuedBefore
 }
 
 const (
@@ -117,7 +118,8 @@ type Trust interface {
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
 func New(files *persist.Files, trust Trust, now func() time.Time) *Store {
 	s := &Store{
-		files: files, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
+		files: files, now: now, trust: trust, openedAt: time.Now(),
+		suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
 	s.firstObservation = s.newObservation()
@@ -126,14 +128,15 @@ func New(files *persist.Files, trust Trust, now func() time.Time) *Store {
 
 // AddNode records a node whose record and credential were verified.
 func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
-	one := Identity{
-		Kind: pki.KindNode, Name: credential.Name, Key: [32]byte(credential.SigningKey), Signer: credential.Signer(), End: credential.NotAfter,
+	identity := Identity{
+		Kind: pki.KindNode, Name: credential.Name, Key: [32]byte(credential.SigningKey),
+		Signer: credential.Signer(), End: credential.NotAfter,
 		Credential: record.Credential,
 	}
 	if len(record.Endpoints) > 0 {
-		one.Address = record.Endpoints[0]
+		identity.Address = record.Endpoints[0]
 	}
-	s.addIdentity(one)
+	s.addIdentity(identity)
 }
 
 // ForgetNode removes the credential and the address of a node. Call it for a temporary host that is no longer a member,
@@ -143,13 +146,15 @@ func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
 func (s *Store) ForgetNode(credential *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if one := s.identities[identityKey{pki.KindNode, credential.Name, [32]byte(credential.SigningKey)}]; one != nil {
-		one.Credential, one.Address, s.isChanged = nil, netip.AddrPort{}, true
+	if identity := s.identities[identityKey{
+		pki.KindNode, credential.Name, [32]byte(credential.SigningKey),
+	}]; identity != nil {
+		identity.Credential, identity.Address, s.isChanged = nil, netip.AddrPort{}, true
 	}
 	var forgotten []*Identity
-	for _, one := range s.identities {
-		if one.isForgotten() {
-			forgotten = append(forgotten, one)
+	for _, identity := range s.identities {
+		if identity.isForgotten() {
+			forgotten = append(forgotten, identity)
 		}
 	}
 	if len(forgotten) > maxForgotten {
@@ -160,37 +165,41 @@ func (s *Store) ForgetNode(credential *pki.Credential) {
 
 // AddClient records a client whose token was verified.
 func (s *Store) AddClient(client pki.VerifiedClient) {
-	s.addIdentity(Identity{Kind: pki.KindClient, Name: client.Name, Key: [32]byte(client.Key), Signer: client.Signer, End: client.End})
+	s.addIdentity(Identity{
+		Kind: pki.KindClient, Name: client.Name, Key: [32]byte(client.Key), Signer: client.Signer, End: client.End,
+	})
 }
 
-func (s *Store) addIdentity(one Identity) {
+func (s *Store) addIdentity(identity Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := identityKey{one.Kind, one.Name, one.Key}
+	key := identityKey{identity.Kind, identity.Name, identity.Key}
 	if known := s.identities[key]; known != nil && !known.isForgotten() {
-		if one.End.After(known.End) {
-			known.End, s.isChanged = one.End, true
+		if identity.End.After(known.End) {
+			known.End, s.isChanged = identity.End, true
 		}
-		if !bytes.Equal(one.Credential, known.Credential) || one.Address != known.Address {
-			known.Credential, known.Address, s.isChanged = one.Credential, one.Address, true
+		if !bytes.Equal(identity.Credential, known.Credential) || identity.Address != known.Address {
+			known.Credential, known.Address, s.isChanged = identity.Credential, identity.Address, true
 		}
 		return
 	}
 	if len(s.identities) >= MaxIdentities {
 		s.forgetExpiredLocked()
 	}
-	one.observation = s.newObservation()
-	s.identities[key] = &one
+	identity.observation = s.newObservation()
+	s.identities[key] = &identity
 	if len(s.identities) > MaxIdentities {
-		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.FirstSeenAt() })
+		dropNewest(s.identities, func(identity *Identity) (cose.KeyID, time.Time) {
+			return identity.Signer, identity.FirstSeenAt()
+		})
 	}
 	s.isChanged = s.isChanged || s.identities[key] != nil
 }
 
 // forgetExpiredLocked removes identities that no keeper renews any more.
 func (s *Store) forgetExpiredLocked() {
-	for key, one := range s.identities {
-		if s.now().After(one.End.Add(forgetAfter)) {
+	for key, identity := range s.identities {
+		if s.now().After(identity.End.Add(forgetAfter)) {
 			delete(s.identities, key)
 			s.isChanged = true
 		}
@@ -202,12 +211,12 @@ func (s *Store) forgetExpiredLocked() {
 func (s *Store) HasRenewableIdentity(kind pki.Kind, name pki.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for key, one := range s.identities {
+	for key, identity := range s.identities {
 		if key.kind != kind || key.name != name {
 			continue
 		}
-		node, err := s.trust.ReadVerified(one.Credential)
-		if s.now().Before(one.End.Add(pki.ReturnTime)) || err == nil && node.HasRole(pki.RoleKeeper) {
+		node, err := s.trust.ReadVerified(identity.Credential)
+		if s.now().Before(identity.End.Add(pki.ReturnTime)) || err == nil && node.HasRole(pki.RoleKeeper) {
 			return true
 		}
 	}
@@ -220,12 +229,13 @@ func (s *Store) EvictedNodes() (all []Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	names := make(map[pki.Name]bool)
-	for _, one := range s.revocations {
-		names[one.Name] = true
+	for _, revocation := range s.revocations {
+		names[revocation.Name] = true
 	}
-	for _, one := range s.identities {
-		if names[one.Name] && one.Address.IsValid() && one.EndedBy == (pki.ListMark{}) && s.now().Before(one.End.Add(pki.ReturnTime)) {
-			all = append(all, *one)
+	for _, identity := range s.identities {
+		if names[identity.Name] && identity.Address.IsValid() &&
+			identity.EndedBy == (pki.ListMark{}) && s.now().Before(identity.End.Add(pki.ReturnTime)) {
+			all = append(all, *identity)
 		}
 	}
 	return all
@@ -247,19 +257,26 @@ func (s *Store) AddRevocations(items [][]byte) {
 func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := &Revocation{
-		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, IssuedBefore: r.IssuedBefore.UnixMilli(), IssuedAt: r.IssuedAt.UnixMilli(),
-		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.newObservation(),
+	revocation := &Revocation{
+		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key,
+		IssuedBefore: r.IssuedBefore.UnixMilli(), IssuedAt: r.IssuedAt.UnixMilli(),
+		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey),
+		Signer: keeper.Signer(), observation: s.newObservation(),
 		Reason: r.Reason,
 	}
-	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}
+	key := revocationKey{
+		identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt,
+	}
 	if known := s.revocations[key]; known != nil {
-		known.Reason, s.isChanged = r.Reason, s.isChanged || known.Reason != r.Reason // earlier releases lack the reason
+		// Earlier releases lack the reason.
+		known.Reason, s.isChanged = r.Reason, s.isChanged || known.Reason != r.Reason
 		return
 	}
-	s.revocations[key] = one
+	s.revocations[key] = revocation
 	if len(s.revocations) > MaxRevocations {
-		dropNewest(s.revocations, func(one *Revocation) (cose.KeyID, time.Time) { return one.Signer, one.FirstSeenAt() })
+		dropNewest(s.revocations, func(revocation *Revocation) (cose.KeyID, time.Time) {
+			return revocation.Signer, revocation.FirstSeenAt()
+		})
 	}
 	s.isChanged = s.isChanged || s.revocations[key] != nil
 }
@@ -270,16 +287,16 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 func dropNewest[K comparable, R any](all map[K]*R, read func(*R) (signer cose.KeyID, since time.Time)) {
 	counts := make(map[cose.KeyID]int)
 	var largest cose.KeyID
-	for _, one := range all {
-		signer, _ := read(one)
+	for _, item := range all {
+		signer, _ := read(item)
 		if counts[signer]++; counts[signer] > counts[largest] {
 			largest = signer
 		}
 	}
 	var newest K
 	var latest time.Time
-	for key, one := range all {
-		if signer, since := read(one); signer == largest && !since.Before(latest) {
+	for key, item := range all {
+		if signer, since := read(item); signer == largest && !since.Before(latest) {
 			newest, latest = key, since
 		}
 	}

@@ -127,11 +127,11 @@ func (s *Spreader) Run(ctx context.Context, members Members, transport Transport
 	}
 }
 
-func (s *Spreader) maxQueueLen() (most int) {
+func (s *Spreader) maxQueueLen() (limit int) {
 	for _, q := range s.queues {
-		most = max(most, q.Len())
+		limit = max(limit, q.Len())
 	}
-	return most
+	return limit
 }
 
 // sendRound sends queued items to a few random members. It reports whether it sent a packet.

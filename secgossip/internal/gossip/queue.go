@@ -93,13 +93,13 @@ func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 func (q *Queue) insertLocked(queued *item) {
 	q.items = append(q.items, queued)
 	if len(q.items) > MaxQueued {
-		most := 0
+		limit := 0
 		for i, entry := range q.items {
-			if entry.sendCount > q.items[most].sendCount {
-				most = i
+			if entry.sendCount > q.items[limit].sendCount {
+				limit = i
 			}
 		}
-		q.items = slices.Delete(q.items, most, most+1)
+		q.items = slices.Delete(q.items, limit, limit+1)
 	}
 }
 
@@ -150,7 +150,7 @@ func (q *Queue) beginRound(others int) {
 func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	most, each := q.limitsLocked()
+	limit, each := q.limitsLocked()
 	q.items = slices.DeleteFunc(q.items, func(queued *item) bool {
 		if len(payload)+len(queued.payload) <= wire.MaxPayload &&
 			!slices.Contains(queued.sentTo, to) && !slices.Contains(queued.failedTo, to) {
@@ -158,7 +158,7 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 			queued.sendCount++
 			queued.sentTo = append(queued.sentTo, to)
 		}
-		return queued.sendCount >= min(most, each*q.peerCount)
+		return queued.sendCount >= min(limit, each*q.peerCount)
 	})
 	return payload, items
 }
@@ -182,13 +182,13 @@ func (q *Queue) requeue(items []*item, to pki.Name) {
 
 // limitsLocked returns how often an item may be sent in total and to each member. As in memberlist, the total
 // grows with the logarithm of the cluster size.
-func (q *Queue) limitsLocked() (most, each int) {
+func (q *Queue) limitsLocked() (limit, each int) {
 	if q.fallback == SentDirectly {
 		return q.spreader.config.Fanout, 1
 	}
-	most = retransmitFactor * q.spreader.config.Retransmit * len(strconv.Itoa(q.peerCount+1))
+	limit = retransmitFactor * q.spreader.config.Retransmit * len(strconv.Itoa(q.peerCount+1))
 	if len(q.items) > burstThreshold {
-		return most / retransmitFactor, 1
+		return limit / retransmitFactor, 1
 	}
-	return most, maxSendsPerMember
+	return limit, maxSendsPerMember
 }

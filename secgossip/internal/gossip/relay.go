@@ -126,11 +126,11 @@ func (r *Relay) Len() int {
 	return r.maxQueueLenLocked()
 }
 
-func (r *Relay) maxQueueLenLocked() (most int) {
+func (r *Relay) maxQueueLenLocked() (limit int) {
 	for _, line := range r.queues {
-		most = max(most, len(line))
+		limit = max(limit, len(line))
 	}
-	return most
+	return limit
 }
 
 // findTreeChildren returns this node's children in the given number of trees of an event. It omits the member that

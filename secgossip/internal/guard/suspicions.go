@@ -85,7 +85,9 @@ type ownSuspicions map[pki.Name]time.Time
 const maxOwnSuspicions = 3
 
 func (s ownSuspicions) addSuspicion(name pki.Name, now time.Time) {
-	maps.DeleteFunc(s, func(_ pki.Name, at time.Time) bool { return now.Sub(at) >= suspicionLifetime })
+	maps.DeleteFunc(s, func(_ pki.Name, suspectedAt time.Time) bool {
+		return now.Sub(suspectedAt) >= suspicionLifetime
+	})
 	s[name] = now
 }
 
@@ -93,8 +95,8 @@ func (s ownSuspicions) addSuspicion(name pki.Name, now time.Time) {
 // of other members.
 func (s ownSuspicions) isOverLimit(nodeCount int, now time.Time) bool {
 	count := 0
-	for _, at := range s {
-		if now.Sub(at) < suspicionLifetime {
+	for _, suspectedAt := range s {
+		if now.Sub(suspectedAt) < suspicionLifetime {
 			count++
 		}
 	}

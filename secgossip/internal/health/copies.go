@@ -49,22 +49,22 @@ const copyFanout = 8
 //
 // Threat C15: NoteRecord sends the evidence to members directly, because syncs alone would need a minute in a
 // large cluster.
-func (m *Monitor) NoteRecord(before, now *guard.Peer) {
-	if before == nil || before.Record.Boot == now.Record.Boot || before.Key() != now.Key() {
+func (m *Monitor) NoteRecord(before, current *guard.Peer) {
+	if before == nil || before.Record.Boot == current.Record.Boot || before.Key() != current.Key() {
 		return
 	}
-	if before.Record.Endpoints[0] != now.Record.Endpoints[0] {
-		m.config.Transport.SendRecords(before, now.Raw) // if the old run is still active, it signs a later record
+	if before.Record.Endpoints[0] != current.Record.Endpoints[0] {
+		m.config.Transport.SendRecords(before, current.Raw) // if the old run is still active, it signs a later record
 	}
-	if m.copies.noteRun(before, now, now.IsClockAhead(m.config.Now())) {
-		m.spreadCopyEvidence(before, now)
+	if m.copies.noteRun(before, current, current.IsClockAhead(m.config.Now())) {
+		m.spreadCopyEvidence(before, current)
 	}
 }
 
 // NoteConcurrentRun records that two runs of a node have signed records at the same time.
-func (m *Monitor) NoteConcurrentRun(held, other *guard.Peer) {
-	if held.Key() == other.Key() && m.copies.noteCopy(held, other) {
-		m.spreadCopyEvidence(other, held)
+func (m *Monitor) NoteConcurrentRun(known, other *guard.Peer) {
+	if known.Key() == other.Key() && m.copies.noteCopy(known, other) {
+		m.spreadCopyEvidence(other, known)
 	}
 }
 
@@ -80,11 +80,11 @@ const minRunSwitchbacks = 3
 
 // noteRun records that a node's record has switched to another run. It reports whether this is new evidence
 // of a copy that was not being reported.
-func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
+func (c *copyDetector) noteRun(before, current *guard.Peer, ahead bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.historyLocked(now.Name)
-	back := s.formerBoot == now.Record.Boot
+	s := c.historyLocked(current.Name)
+	back := s.formerBoot == current.Record.Boot
 	s.formerBoot = before.Record.Boot
 	if !back {
 		return false
@@ -94,7 +94,7 @@ func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
 	}
 	s.returns++
 	s.lastReturn = time.Now()
-	return (!ahead || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, now)
+	return (!ahead || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, current)
 }
 
 // noteCopy records that two runs of a node are active at once. It reports whether the copy is newly detected.

@@ -262,12 +262,12 @@ func (t *problemTimes) sinceWhen(key string) time.Time {
 }
 
 // keepCurrent records the current problems and forgets all other problems.
-func (t *problemTimes) keepCurrent(now []problem.Problem) {
+func (t *problemTimes) keepCurrent(current []problem.Problem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := t.byProblem
 	t.byProblem = make(map[string]time.Time)
-	for _, p := range now {
+	for _, p := range current {
 		key := problem.KeyOf(p)
 		t.byProblem[key] = cmp.Or(before[key], time.Now())
 	}

@@ -62,8 +62,8 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 func (m *Monitor) isBehindNAT() bool {
 	return m.config.LocalNode.Endpoint().Addr().IsPrivate() &&
 		slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
-			at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
-			return at.IsGlobalUnicast() && !at.IsPrivate()
+			addr := m.config.Transport.PeerStatus(p).Endpoint.Addr()
+			return addr.IsGlobalUnicast() && !addr.IsPrivate()
 		})
 }
 
@@ -76,11 +76,11 @@ func (m *Monitor) networkProblems() []problem.Problem {
 		return nil
 	}
 	var all []problem.Problem
-	transport, at := m.config.Transport, m.config.LocalNode.Endpoint()
+	transport, endpoint := m.config.Transport, m.config.LocalNode.Endpoint()
 	acceptance := transport.Acceptance()
 	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout &&
 		acceptance.LastStream.Before(called) && !m.isBehindNAT() {
-		all = append(all, problem.TCPBlocked.New(at, transport.Port()))
+		all = append(all, problem.TCPBlocked.New(endpoint, transport.Port()))
 	}
 	// Only members with the same epoch can exchange packets with this node.
 	hasSameEpoch, isBlocked, epoch := false, true, m.config.Epochs.PrimaryEpoch()
@@ -99,7 +99,7 @@ func (m *Monitor) networkProblems() []problem.Problem {
 	// After this time, memberlist would have declared a silent member failed.
 	failureTime := m.config.Members.SuspicionTimeout() + 2*checkInterval
 	if time.Since(peersSince) >= failureTime && time.Since(acceptance.LastDatagram) >= failureTime {
-		all = append(all, problem.UDPBlocked.New(at, transport.Port()))
+		all = append(all, problem.UDPBlocked.New(endpoint, transport.Port()))
 	}
 	if isBlocked {
 		found := problem.UDPOutBlocked
@@ -116,12 +116,12 @@ func (m *Monitor) networkProblems() []problem.Problem {
 // nodes.
 func hasCommonAddressFamily(own *guard.Peer, others []*guard.Peer) bool {
 	families := make(map[bool]bool)
-	for _, at := range own.Record.Endpoints {
-		families[at.Addr().Is4()] = true
+	for _, endpoint := range own.Record.Endpoints {
+		families[endpoint.Addr().Is4()] = true
 	}
 	return slices.ContainsFunc(others, func(other *guard.Peer) bool {
-		return slices.ContainsFunc(other.Record.Endpoints, func(at netip.AddrPort) bool {
-			return families[at.Addr().Is4()]
+		return slices.ContainsFunc(other.Record.Endpoints, func(endpoint netip.AddrPort) bool {
+			return families[endpoint.Addr().Is4()]
 		})
 	})
 }

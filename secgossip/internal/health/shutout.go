@@ -69,14 +69,14 @@ func (m *Monitor) findOwnRevocationError(refused bool) *ShutOut {
 	return RevocationError(m.config.Revocations.ListForNode(own.Name, own.SigningKey), own, refused)
 }
 
-// RevocationError returns the error for a revocation in about that applies to own, or nil. It names a ban if there
+// RevocationError returns the error for an entry of revocations that applies to own, or nil. It names a ban if there
 // is one, because a new identity does not help then. Otherwise it names the revocation with the latest cutoff time.
 //
 // A ban that is older than the credential applies only if refused is true, because such a ban was probably lifted
 // before the credential was issued.
-func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
+func RevocationError(revocations []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
-	all := slices.DeleteFunc(about, func(revocation *epochs.VerifiedRevocation) bool {
+	all := slices.DeleteFunc(revocations, func(revocation *epochs.VerifiedRevocation) bool {
 		return !issued.Before(revocation.IssuedBefore) || !refused && revocation.IssuedAt.Before(issued)
 	})
 	if len(all) == 0 {

@@ -85,9 +85,9 @@ func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 			return err == nil && revocation.RevokesIdentity(&node, issuedAt(c)) &&
 				m.config.Trust.CheckIssuance(c.Issuance()) == nil
 		})
-		if name := "the eviction of " + string(revocation.Name); isBack &&
-			revocation.Verb != wire.VerbUnban && !slices.Contains(names, name) {
-			names = append(names, name)
+		if description := "the eviction of " + string(revocation.Name); isBack &&
+			revocation.Verb != wire.VerbUnban && !slices.Contains(names, description) {
+			names = append(names, description)
 		}
 	}
 	return names

@@ -190,8 +190,9 @@ func (c *Checker) notifySomeMembers(m guard.Message) {
 
 // sendMessage sends one memberlist message with its evidence to a member. The packet may be lost.
 func (c *Checker) sendMessage(to *guard.Peer, m guard.Message) {
-	about := []guard.Message{m}
-	c.members.transport.SendUntracked(to, guard.EncodePacket(about), c.filter.TrackMessages(to, about, time.Now()))
+	messages := []guard.Message{m}
+	c.members.transport.SendUntracked(to, guard.EncodePacket(messages),
+		c.filter.TrackMessages(to, messages, time.Now()))
 }
 
 // A host refuses connections to a port without a listener. That distinguishes a crashed agent from a slow or

@@ -102,15 +102,15 @@ func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Dura
 		c.invalidCount.Add(1)
 		return
 	}
-	moved, most := planarDistance(before, after)+math.Abs(after.Height-before.Height), rtt.Seconds()/2
-	if moved <= most {
+	moved, limit := planarDistance(before, after)+math.Abs(after.Height-before.Height), rtt.Seconds()/2
+	if moved <= limit {
 		return
 	}
 	c.clampedCount.Add(1)
 	for i := range after.Vec {
-		after.Vec[i] = before.Vec[i] + (after.Vec[i]-before.Vec[i])*most/moved
+		after.Vec[i] = before.Vec[i] + (after.Vec[i]-before.Vec[i])*limit/moved
 	}
-	after.Height = before.Height + (after.Height-before.Height)*most/moved
+	after.Height = before.Height + (after.Height-before.Height)*limit/moved
 	_ = c.client.SetCoordinate(after) // valid, because it lies between two valid coordinates
 }
 

@@ -78,25 +78,26 @@ func (l *List) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload
 
 // UpdateRecord processes a new record of a node. If an evicted member has a new, valid identity, it gets its
 // memberlist status back.
-func (l *List) UpdateRecord(now *guard.Peer) {
+func (l *List) UpdateRecord(current *guard.Peer) {
 	l.states.changes.Add(1)
-	if now.Name == l.config.Name || l.config.Roster.IsRevoked(now) || !l.states.clearEviction(string(now.Name)) {
+	if current.Name == l.config.Name || l.config.Roster.IsRevoked(current) ||
+		!l.states.clearEviction(string(current.Name)) {
 		return
 	}
-	l.quarantine.releaseMember(now.Name)
-	if l.Status(now.Name) == StatusAlive {
-		l.queueMemberEvent("member-join", StatusAlive, string(now.Name))
+	l.quarantine.releaseMember(current.Name)
+	if l.Status(current.Name) == StatusAlive {
+		l.queueMemberEvent("member-join", StatusAlive, string(current.Name))
 	}
 }
 
 // ReportMove notifies the observer if a live member has a new preferred address. memberlist cannot report that,
 // because it sees only virtual addresses. before is nil for the first record of a node.
-func (l *List) ReportMove(before, now *guard.Peer) {
-	if before == nil || before.Record.Endpoints[0] == now.Record.Endpoints[0] {
+func (l *List) ReportMove(before, current *guard.Peer) {
+	if before == nil || before.Record.Endpoints[0] == current.Record.Endpoints[0] {
 		return
 	}
-	if l.Status(now.Name) == StatusAlive && !now.Record.IsLeaving && !l.config.Roster.IsRevoked(now) {
-		l.queueMemberEvent("member-update", StatusAlive, string(now.Name))
+	if l.Status(current.Name) == StatusAlive && !current.Record.IsLeaving && !l.config.Roster.IsRevoked(current) {
+		l.queueMemberEvent("member-update", StatusAlive, string(current.Name))
 	}
 }
 
@@ -108,8 +109,8 @@ func (l *List) ReportEvictions() {
 		if p == nil || !l.config.Roster.IsRevoked(p) {
 			continue
 		}
-		news, alive := l.states.evict(name)
-		if !news {
+		isNew, alive := l.states.evict(name)
+		if !isNew {
 			continue
 		}
 		l.queueMemberEvent("member-evict", StatusEvicted, name)

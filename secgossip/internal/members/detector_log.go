@@ -48,8 +48,8 @@ var virtualAddress = pattern.New(`\[?(fd[0-9a-f:]+?)\]?:7946`)
 // replaceAddressesWithNames replaces the virtual addresses of nodes with their names.
 func (d *Detector) replaceAddressesWithNames(text string) string {
 	return virtualAddress().ReplaceAllStringFunc(text, func(found string) string {
-		at, err := netip.ParseAddr(virtualAddress().FindStringSubmatch(found)[1])
-		p := d.config.Roster.GetByAddr(at)
+		addr, err := netip.ParseAddr(virtualAddress().FindStringSubmatch(found)[1])
+		p := d.config.Roster.GetByAddr(addr)
 		if err != nil || p == nil {
 			return found
 		}
@@ -62,7 +62,7 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	level := slog.LevelDebug
 	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
-		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) &&
+		!slices.ContainsFunc(duplicateWarnings, func(warning string) bool { return strings.Contains(text, warning) }) &&
 		!l.isShutOut() {
 		level = slog.LevelWarn
 	}

@@ -72,11 +72,11 @@ func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort 
 		return nil
 	}
 	own := r.listeningAddresses()
-	isOwn := func(at netip.AddrPort) bool {
-		return at.Addr().IsLoopback() ||
-			slices.ContainsFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr() == at.Addr() })
+	isOwn := func(addr netip.AddrPort) bool {
+		return addr.Addr().IsLoopback() ||
+			slices.ContainsFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr() == addr.Addr() })
 	}
-	first := slices.IndexFunc(own, func(at netip.AddrPort) bool { return at.Addr().IsPrivate() })
+	first := slices.IndexFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr().IsPrivate() })
 	if first < 0 || slices.ContainsFunc(named, isOwn) {
 		return nil
 	}
@@ -92,14 +92,14 @@ func (r *LocalRecord) listeningAddresses() []netip.AddrPort {
 	}
 	var public, private, loopback []netip.AddrPort
 	for _, addr := range r.config.Addresses(bind.Addr().Is4()) {
-		at := netip.AddrPortFrom(addr, bind.Port())
+		endpoint := netip.AddrPortFrom(addr, bind.Port())
 		switch {
 		case addr.IsLoopback():
-			loopback = append(loopback, at)
+			loopback = append(loopback, endpoint)
 		case addr.IsPrivate():
-			private = append(private, at)
+			private = append(private, endpoint)
 		default:
-			public = append(public, at)
+			public = append(public, endpoint)
 		}
 	}
 	all := slices.Concat(public, private)
@@ -158,8 +158,8 @@ func PreviousAddresses(state persist.Folder, name pki.Name) (addrs []netip.Addr)
 	records, _ := wire.BatchRoster.Parse(body)
 	for _, raw := range records {
 		if r, err := wire.ParseRecord(raw); err == nil && r.Name == string(name) {
-			for _, at := range r.Endpoints {
-				addrs = append(addrs, at.Addr())
+			for _, endpoint := range r.Endpoints {
+				addrs = append(addrs, endpoint.Addr())
 			}
 		}
 	}

@@ -84,14 +84,14 @@ func (a *joinAttempt) joinAddress(ctx context.Context, address string) error {
 	problems := make([]error, len(endpoints))
 	var hasJoined atomic.Bool
 	var running sync.WaitGroup
-	for i, at := range a.detector.sortUnknownFirst(endpoints) {
+	for i, endpoint := range a.detector.sortUnknownFirst(endpoints) {
 		if hasJoined.Load() {
 			break
 		}
 		done := make(chan struct{})
 		running.Go(func() {
 			defer close(done)
-			if problems[i] = a.joinEndpoint(ctx, at); problems[i] == nil {
+			if problems[i] = a.joinEndpoint(ctx, endpoint); problems[i] == nil {
 				hasJoined.Store(true)
 			}
 		})
@@ -107,9 +107,9 @@ func (a *joinAttempt) joinAddress(ctx context.Context, address string) error {
 }
 
 // joinEndpoint contacts an endpoint. If several addresses have the same endpoint, they share one connection.
-func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error {
+func (a *joinAttempt) joinEndpoint(ctx context.Context, endpoint netip.AddrPort) error {
 	own := &joinResult{doneCh: make(chan struct{})}
-	stored, isShared := a.results.LoadOrStore(at, own)
+	stored, isShared := a.results.LoadOrStore(endpoint, own)
 	if isShared {
 		first := stored.(*joinResult)
 		<-first.doneCh
@@ -118,7 +118,7 @@ func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error
 	defer close(own.doneCh)
 	a.dials <- struct{}{}
 	defer func() { <-a.dials }()
-	own.err = a.detector.joinThroughEndpoint(ctx, at)
+	own.err = a.detector.joinThroughEndpoint(ctx, endpoint)
 	return own.err
 }
 
@@ -128,11 +128,11 @@ func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error
 func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort {
 	rank := make(map[netip.AddrPort]int)
 	for _, p := range d.config.Roster.ValidPeers() {
-		for _, at := range p.Record.Endpoints {
+		for _, endpoint := range p.Record.Endpoints {
 			if p.Name == d.config.Name {
-				rank[at] = 2
+				rank[endpoint] = 2
 			} else {
-				rank[at] = max(rank[at], 1)
+				rank[endpoint] = max(rank[endpoint], 1)
 			}
 		}
 	}
@@ -141,15 +141,15 @@ func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort
 	return endpoints
 }
 
-func (d *Detector) joinThroughEndpoint(ctx context.Context, at netip.AddrPort) error {
-	end := d.members.transport.RegisterSeed(ctx, at)
-	err := d.PushPull(withoutZone(at).String())
+func (d *Detector) joinThroughEndpoint(ctx context.Context, endpoint netip.AddrPort) error {
+	end := d.members.transport.RegisterSeed(ctx, endpoint)
+	err := d.PushPull(withoutZone(endpoint).String())
 	met := end()
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%s: %w", at, ctx.Err()) // the dial reports every end of ctx as a cancellation
+		return fmt.Errorf("%s: %w", endpoint, ctx.Err()) // the dial reports every end of ctx as a cancellation
 	}
 	if err != nil {
-		return fmt.Errorf("%w%.0w", shortenJoinError(at, err), errors.Join(err, met))
+		return fmt.Errorf("%w%.0w", shortenJoinError(endpoint, err), errors.Join(err, met))
 	}
 	return nil
 }
@@ -183,25 +183,25 @@ func Resolve(ctx context.Context, address string) ([]netip.AddrPort, error) {
 	return endpoints, nil
 }
 
-func withoutZone(at netip.AddrPort) netip.AddrPort {
-	return netip.AddrPortFrom(at.Addr().WithZone(""), at.Port())
+func withoutZone(endpoint netip.AddrPort) netip.AddrPort {
+	return netip.AddrPortFrom(endpoint.Addr().WithZone(""), endpoint.Port())
 }
 
 // shortenJoinError shortens memberlist's error for one join address. It unwraps the list of errors and removes
 // repetitions of the address.
-func shortenJoinError(at netip.AddrPort, err error) error {
+func shortenJoinError(endpoint netip.AddrPort, err error) error {
 	var many *multierror.Error
 	if errors.As(err, &many) && len(many.Errors) == 1 {
 		err = many.Errors[0]
 	}
 	text := err.Error()
-	for _, again := range []string{
-		fmt.Sprintf("failed to join %s: ", withoutZone(at)), fmt.Sprintf("dial tcp %s: ", at), "dial tcp: ",
+	for _, repeated := range []string{
+		fmt.Sprintf("failed to join %s: ", withoutZone(endpoint)), fmt.Sprintf("dial tcp %s: ", endpoint), "dial tcp: ",
 	} {
-		text = strings.TrimPrefix(text, again)
+		text = strings.TrimPrefix(text, repeated)
 	}
-	if strings.Contains(text, at.String()) {
+	if strings.Contains(text, endpoint.String()) {
 		return errors.New(text)
 	}
-	return fmt.Errorf("%s: %s", at, text)
+	return fmt.Errorf("%s: %s", endpoint, text)
 }

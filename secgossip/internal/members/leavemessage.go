@@ -25,8 +25,8 @@ func (r Removal) isLeaveMessage() bool { return r.ClientKey == [32]byte{} }
 // is verified as of its signing time, and may be up to removalLifetime old.
 func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	now := l.config.Now()
-	if farewell, err := wire.ParseLeaveMessage(raw); err == nil {
-		return l.verifyLeaveMessage(farewell, now)
+	if leaveMessage, err := wire.ParseLeaveMessage(raw); err == nil {
+		return l.verifyLeaveMessage(leaveMessage, now)
 	}
 	if late {
 		signed, err := l.config.Verifier.RemovalTime(raw)
@@ -43,15 +43,15 @@ func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	return l.config.Verifier.VerifyRemoval(raw, now)
 }
 
-func (l *List) verifyLeaveMessage(farewell wire.SignedLeaveMessage, now time.Time) (Removal, error) {
-	p := l.config.Roster.Get(pki.Name(farewell.Name))
+func (l *List) verifyLeaveMessage(leaveMessage wire.SignedLeaveMessage, now time.Time) (Removal, error) {
+	p := l.config.Roster.Get(pki.Name(leaveMessage.Name))
 	if p == nil {
 		return Removal{}, ErrUnknown
 	}
-	if err := farewell.Verify(p.Credential.SigningKey, l.config.Cluster); err != nil {
+	if err := leaveMessage.Verify(p.Credential.SigningKey, l.config.Cluster); err != nil {
 		return Removal{}, err
 	}
-	return Removal{Node: farewell.Name, Key: keyDigest(p), Sequence: farewell.Sequence, Issued: now}, nil
+	return Removal{Node: leaveMessage.Name, Key: keyDigest(p), Sequence: leaveMessage.Sequence, Issued: now}, nil
 }
 
 // Removals returns the stored removals and leave messages, for a member that may have missed them, and a

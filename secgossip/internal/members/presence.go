@@ -101,10 +101,10 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 	return status, State(status), member.changedAt
 }
 
-// statusWithTimeout returns StatusFailed if the member has been absent for at least patience. Otherwise it
+// statusWithTimeout returns StatusFailed if the member has been absent for at least timeout. Otherwise it
 // returns before.
-func statusWithTimeout(before Status, since time.Time, patience time.Duration) Status {
-	if time.Since(since) >= patience {
+func statusWithTimeout(before Status, since time.Time, timeout time.Duration) Status {
+	if time.Since(since) >= timeout {
 		return StatusFailed
 	}
 	return before

@@ -38,23 +38,23 @@ func (l *List) recordTags(m *memberlist.Node) {
 		l.states.setTags(m.Name, l.config.Tags.CurrentTags(), tagsReference{})
 		return
 	}
-	theirs, whole, err := decodeMetadata(m.Meta)
+	tags, whole, err := decodeMetadata(m.Meta)
 	if err != nil {
-		theirs = map[string]string{} // not reached: invalid tags are rejected before memberlist accepts the member
+		tags = map[string]string{} // not reached: invalid tags are rejected before memberlist accepts the member
 	}
-	if l.states.setTags(m.Name, theirs, whole) {
+	if l.states.setTags(m.Name, tags, whole) {
 		pace.WakeLoop(l.tagsMissing)
 	}
 }
 
 // setTags stores the tags from a member's metadata. whole is zero if these tags are complete. setTags reports
 // whether the full tags must be fetched.
-func (s *states) setTags(name string, theirs map[string]string, whole tagsReference) (lacks bool) {
+func (s *states) setTags(name string, tags map[string]string, whole tagsReference) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	member := s.stateLocked(name)
 	if whole == (tagsReference{}) || whole != member.fullTags {
-		member.tags, member.fullTags, member.hasPartialTags = theirs, whole, whole != (tagsReference{})
+		member.tags, member.fullTags, member.hasPartialTags = tags, whole, whole != (tagsReference{})
 	}
 	return member.hasPartialTags
 }
@@ -112,19 +112,19 @@ func (s *states) incompleteTags() map[string]tagsReference {
 
 // FetchTags downloads the full tags of members whose tags are incomplete, until ctx ends.
 func (l *List) FetchTags(ctx context.Context) {
-	again := retry.NewTimer(fetchRetry, fetchRetryMax)
+	retryTimer := retry.NewTimer(fetchRetry, fetchRetryMax)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-l.tagsMissing:
-			again.RecordSuccess()
-		case <-again.C:
+			retryTimer.RecordSuccess()
+		case <-retryTimer.C:
 		}
 		if l.fetchIncompleteTags(ctx) {
-			again.RecordSuccess()
+			retryTimer.RecordSuccess()
 		} else {
-			again.RecordFailure()
+			retryTimer.RecordFailure()
 		}
 	}
 }

@@ -71,10 +71,10 @@ func (c *Clocks) witness(clock *uint64, seen uint64) {
 // clock was set back or is not set yet. The stored values are unchanged, so they apply again when the host's
 // clock is correct.
 func (c *Clocks) Times() Times {
-	most := c.maxAcceptedTime() + 1
+	limit := c.maxAcceptedTime() + 1
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Times{min(c.times.Event, most), min(c.times.Query, most), min(c.times.Member, most)}
+	return Times{min(c.times.Event, limit), min(c.times.Query, limit), min(c.times.Member, limit)}
 }
 
 // checkRange returns an error if a value is outside the range of a Lamport clock.

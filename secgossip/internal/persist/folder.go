@@ -96,13 +96,13 @@ func (f Folder) Read(name string, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w: %d bytes", path, ErrDamaged, len(raw))
 	}
 	content := raw[HeaderSize:]
-	whose := pki.ClusterID(raw[len(fileMagic):])
-	if !bytes.Equal(raw[:HeaderSize], Header(whose, content)) {
+	fileCluster := pki.ClusterID(raw[len(fileMagic):])
+	if !bytes.Equal(raw[:HeaderSize], Header(fileCluster, content)) {
 		return nil, fmt.Errorf("%s: %w: wrong checksum", path, ErrDamaged)
 	}
-	if whose != f.Cluster {
+	if fileCluster != f.Cluster {
 		return nil, fmt.Errorf("%s: %w: of %s, and this is %s; move the file away, or use the home that it belongs to",
-			path, pki.ErrForeign, whose, f.Cluster)
+			path, pki.ErrForeign, fileCluster, f.Cluster)
 	}
 	return content, nil
 }

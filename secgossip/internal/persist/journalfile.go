@@ -115,12 +115,12 @@ func readEntry(in *bufio.Reader) ([]byte, error) {
 
 // dropEarliestExpiring removes the entries that expire first, until the map is within the given limit. These entries
 // can be replayed for the shortest time.
-func dropEarliestExpiring(all map[Key]int64, most int) {
-	if len(all) <= most {
+func dropEarliestExpiring(all map[Key]int64, limit int) {
+	if len(all) <= limit {
 		return
 	}
 	keys := slices.SortedFunc(maps.Keys(all), func(a, b Key) int { return cmp.Compare(all[a], all[b]) })
-	for _, key := range keys[:len(keys)-most] {
+	for _, key := range keys[:len(keys)-limit] {
 		delete(all, key)
 	}
 }

@@ -69,10 +69,11 @@ func (x *Exchange) Answer(id ID, payload []byte) error {
 // ErrNoQuery.
 func (x *Exchange) NoAnswer(id ID) error { return x.sendFinalReply(id, reply.Nothing, nil) }
 
-// SendFailureReply replies that this node has no answer to a query because a handler failed. how describes the failure.
-// The error is ErrNoQuery.
-func (x *Exchange) SendFailureReply(id ID, how string) error {
-	return x.sendFinalReply(id, reply.Failed, []byte(strings.ToValidUTF8(how[:min(len(how), reply.MaxReason)], "")))
+// SendFailureReply replies that this node has no answer to a query because a handler failed. reason describes the
+// failure. The error is ErrNoQuery.
+func (x *Exchange) SendFailureReply(id ID, reason string) error {
+	return x.sendFinalReply(id, reply.Failed,
+		[]byte(strings.ToValidUTF8(reason[:min(len(reason), reply.MaxReason)], "")))
 }
 
 // SendDelayReply replies that the handler of a query is still running or, if busy is true, is busy with earlier

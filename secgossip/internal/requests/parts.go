@@ -101,11 +101,11 @@ func (s *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 		}
 		ask := wire.PartsRequest{Digest: digest, FirstPart: uint16(first), Bitmap: got.missingFrom(first)}
 		_ = s.config.Transport.Send(from, wire.PacketPartsRequest, ask.Append(nil)) // the loop retries
-		took, came, err := got.receiveParts(ctx, coming, first, within)
+		took, hasArrived, err := got.receiveParts(ctx, coming, first, within)
 		if err != nil {
 			return nil, err
 		}
-		if came {
+		if hasArrived {
 			tries, within = 0, min(firstPartTimeout, 2*took+nextPartTimeout)
 			continue
 		}
@@ -145,31 +145,31 @@ func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 // returns the delay of the first new part, and whether any new part arrived.
 func (p *partialPayload) receiveParts(
 	ctx context.Context, coming <-chan wire.Part, first int, within time.Duration,
-) (took time.Duration, came bool, err error) {
+) (took time.Duration, hasArrived bool, err error) {
 	asked := time.Now()
 	for wait := within; p.missingFrom(first) != 0; wait = nextPartTimeout {
 		part, err := nextPart(ctx, coming, wait)
 		if err != nil || part == nil {
-			return took, came, err
+			return took, hasArrived, err
 		}
 		if len(part.Content) == 0 {
-			return took, came, errNoParts
+			return took, hasArrived, errNoParts
 		}
-		if p.storePart(*part) && !came {
-			took, came = time.Since(asked), true
+		if p.storePart(*part) && !hasArrived {
+			took, hasArrived = time.Since(asked), true
 		}
 	}
-	return took, came, nil
+	return took, hasArrived, nil
 }
 
 // storePart stores a part if it is new and has the expected number and length. It reports whether it stored the
 // part.
 func (p *partialPayload) storePart(part wire.Part) bool {
-	number, at := int(part.Number), int(part.Number)*wire.PartSize
-	if number >= len(p.hasPart) || p.hasPart[number] || len(part.Content) != min(wire.PartSize, len(p.content)-at) {
+	number, offset := int(part.Number), int(part.Number)*wire.PartSize
+	if number >= len(p.hasPart) || p.hasPart[number] || len(part.Content) != min(wire.PartSize, len(p.content)-offset) {
 		return false
 	}
-	copy(p.content[at:], part.Content)
+	copy(p.content[offset:], part.Content)
 	p.hasPart[number] = true
 	return true
 }
@@ -214,10 +214,10 @@ func (s *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
 		return
 	}
 	for i := range partsAtOnce {
-		at := (int(ask.FirstPart) + i) * wire.PartSize
-		if ask.Bitmap&(1<<i) != 0 && at < len(content) {
+		offset := (int(ask.FirstPart) + i) * wire.PartSize
+		if ask.Bitmap&(1<<i) != 0 && offset < len(content) {
 			part.Number = ask.FirstPart + uint16(i)
-			part.Content = content[at:min(at+wire.PartSize, len(content))]
+			part.Content = content[offset:min(offset+wire.PartSize, len(content))]
 			_ = s.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		}
 	}

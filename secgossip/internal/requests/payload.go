@@ -46,15 +46,15 @@ func (s *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 	}) {
 		return nil, net.ErrClosed
 	}
-	patience := dialGrace
+	timeout := dialGrace
 	if !s.config.Transport.CanDial(from) {
-		patience = 0
+		timeout = 0
 	}
 	if from.Record.Version().HasFeature(wire.PayloadParts) {
 		select {
 		case <-dialled:
 		case <-ctx.Done():
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			payload, err := s.pullParts(ctx, from, digest, size)
 			select {
 			case <-dialled:

@@ -111,23 +111,23 @@ func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	held := *in.epochs.Load()
+	epochs := *in.epochs.Load()
 	switch {
 	case in.findLocked(number) != nil:
 		return ErrEpochKnown
 	case in.removedEpochs.hasEpoch(number, epoch.fingerprint):
 		return ErrEpochRemoved
-	case len(held) >= wire.MaxEpochs:
+	case len(epochs) >= wire.MaxEpochs:
 		return ErrTooManyEpochs
 	}
-	held = append(slices.Clone(held), epoch)
-	slices.SortFunc(held, func(a, b *inboxEpoch[P]) int { // newest first
+	epochs = append(slices.Clone(epochs), epoch)
+	slices.SortFunc(epochs, func(a, b *inboxEpoch[P]) int { // newest first
 		if a.number > b.number {
 			return -1
 		}
 		return 1
 	})
-	in.epochs.Store(&held)
+	in.epochs.Store(&epochs)
 	return nil
 }
 
@@ -139,8 +139,8 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 	if epoch == nil {
 		return
 	}
-	held := slices.DeleteFunc(slices.Clone(*in.epochs.Load()), func(e *inboxEpoch[P]) bool { return e == epoch })
-	in.epochs.Store(&held)
+	epochs := slices.DeleteFunc(slices.Clone(*in.epochs.Load()), func(e *inboxEpoch[P]) bool { return e == epoch })
+	in.epochs.Store(&epochs)
 	in.removedEpochs.addEpoch(number, epoch.fingerprint)
 }
 

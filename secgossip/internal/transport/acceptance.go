@@ -82,14 +82,14 @@ func (t *acceptanceTracker) recordImpostor(impostor Impostor) {
 func (t *Transport) Acceptance() Acceptance {
 	t.acceptance.mu.Lock()
 	defer t.acceptance.mu.Unlock()
-	now := t.acceptance.currentAcceptance
-	if now.LastAccepted.IsZero() && now.LastStream.IsZero() {
-		now.ClockOffset = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
+	current := t.acceptance.currentAcceptance
+	if current.LastAccepted.IsZero() && current.LastStream.IsZero() {
+		current.ClockOffset = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
 	}
-	if at := t.lastDatagram.Load(); at != 0 {
-		now.LastDatagram = t.startTime.Add(time.Duration(at))
+	if receivedAt := t.lastDatagram.Load(); receivedAt != 0 {
+		current.LastDatagram = t.startTime.Add(time.Duration(receivedAt))
 	}
-	return now
+	return current
 }
 
 // isClosedByPeer reports whether err means that the peer has closed or reset the stream.

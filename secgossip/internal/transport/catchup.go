@@ -155,9 +155,9 @@ type tlsStream interface {
 //
 // Threat L03: crypto/tls keeps the last received record in a buffer that cannot be wiped. Without the mask,
 // that buffer would still contain the secret after its epoch was removed. Protocol 7.5.
-func maskSecret(conn tlsStream, of wire.SecretRequest, secret []byte) error {
+func maskSecret(conn tlsStream, request wire.SecretRequest, secret []byte) error {
 	state := conn.ConnectionState()
-	pad, err := state.ExportKeyingMaterial(maskLabel, of.Append(nil), wire.SecretSize)
+	pad, err := state.ExportKeyingMaterial(maskLabel, request.Append(nil), wire.SecretSize)
 	if err != nil {
 		return fmt.Errorf("exporting a mask: %w", err)
 	}

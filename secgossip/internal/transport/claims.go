@@ -24,12 +24,12 @@ type claimsSync struct {
 	split                   int
 }
 
-func (t *Transport) newClaimsSync(conn net.Conn, theirs wire.Hello) *claimsSync {
+func (t *Transport) newClaimsSync(conn net.Conn, peerHello wire.Hello) *claimsSync {
 	s := &claimsSync{Transport: t, conn: conn, split: len(wire.Claims{}.Digest)}
 	understand := func(f wire.Feature) bool {
-		return helloVersion(theirs).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)
+		return helloVersion(peerHello).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)
 	}
-	if s.isEnabled = theirs.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
+	if s.isEnabled = peerHello.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
 		claims := t.parts.Checker.Claims()
 		s.localDigest, s.claims = claims.Digest, claims.Items
 	}
@@ -54,14 +54,14 @@ func (s *claimsSync) sendClaims(all bool) error {
 	if !s.isEnabled {
 		return nil
 	}
-	ours := wire.Claims{Digest: s.localDigest}
+	ownClaims := wire.Claims{Digest: s.localDigest}
 	if all && !bytes.Equal(s.localDigest[:s.split], s.peerDigest[:s.split]) {
-		ours.Items = s.claims
+		ownClaims.Items = s.claims
 	}
 	if all && !bytes.Equal(s.localDigest[s.split:], s.peerDigest[s.split:]) {
-		ours.Items = append(ours.Items, s.removals...)
+		ownClaims.Items = append(ownClaims.Items, s.removals...)
 	}
-	body, err := ours.Append(nil)
+	body, err := ownClaims.Append(nil)
 	if err != nil {
 		return err
 	}

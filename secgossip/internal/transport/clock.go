@@ -22,9 +22,9 @@ func (t *Transport) uptime() time.Duration {
 // storeClockReading stores the time that the peer has reported in a round trip of duration took. It assumes that the
 // peer read its clock in the middle of the round trip. A delayed answer shifts the result by half of the
 // delay, so round trips longer than streamTimeout are ignored.
-func (s *session) storeClockReading(theirs time.Time, took, now time.Duration) {
+func (s *session) storeClockReading(peerTime time.Time, took, now time.Duration) {
 	if took <= streamTimeout {
-		s.clock.Store(&clockReading{peerTime: theirs, readAt: now - took/2})
+		s.clock.Store(&clockReading{peerTime: peerTime, readAt: now - took/2})
 	}
 }
 

@@ -30,20 +30,22 @@ type RenewalClient struct {
 
 // RequestCertificate sends a request for a new certificate to the member at an address, and returns the
 // answer of a keeper. It takes at most streamTimeout.
-func (r RenewalClient) RequestCertificate(ctx context.Context, at netip.AddrPort, request []byte) ([]byte, error) {
+func (r RenewalClient) RequestCertificate(
+	ctx context.Context, endpoint netip.AddrPort, request []byte,
+) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
 	connecting, connected := context.WithTimeout(ctx, seedTimeout)
 	defer connected()
-	raw, err := r.Network.Dial(connecting, at)
+	raw, err := r.Network.Dial(connecting, endpoint)
 	if err != nil {
-		return nil, explainDialError(at, err)
+		return nil, explainDialError(endpoint, err)
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	var random [8]byte
 	rand.Read(random[:])
-	preamble := wire.NewPreamble(r.PreambleMAC, r.Trust.Cluster(), wire.EndpointTarget(at), time.Now(), random)
+	preamble := wire.NewPreamble(r.PreambleMAC, r.Trust.Cluster(), wire.EndpointTarget(endpoint), time.Now(), random)
 	_, err = raw.Write(preamble.Append(nil))
 	conn := tls.Client(raw, r.Trust.ClientTLS(r.Certificate, "", time.Now))
 	if err == nil {
@@ -60,7 +62,7 @@ func (r RenewalClient) RequestCertificate(ctx context.Context, at netip.AddrPort
 		_, answer, err = wire.ReadFrame(conn, wire.FrameRenewalReply)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("asking the member at %s for a new certificate: %w", at, err)
+		return nil, fmt.Errorf("asking the member at %s for a new certificate: %w", endpoint, err)
 	}
 	return answer, nil
 }

@@ -109,7 +109,7 @@ func (f *fallback) streamLocked() *fallbackConn {
 
 // dropQueue empties the queue after a failed dial, and sets the earliest time of the next dial. It returns the
 // number of dropped packets.
-func (f *fallback) dropQueue(again time.Time) (dropped int) {
+func (f *fallback) dropQueue(retryAt time.Time) (dropped int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, packet := range f.queue {
@@ -117,7 +117,7 @@ func (f *fallback) dropQueue(again time.Time) (dropped int) {
 			dropped++
 		}
 	}
-	f.queue, f.isWriting, f.retryAt = nil, false, again
+	f.queue, f.isWriting, f.retryAt = nil, false, retryAt
 	return dropped
 }
 
@@ -219,11 +219,11 @@ func (t *Transport) drainFallbackQueue(p *session) {
 			return
 		}
 		if err := t.writeFallbackPacket(p, stream, packet); err != nil {
-			again := fallbackRetryDelay
+			retryDelay := fallbackRetryDelay
 			if p.isForwarded(t.now()) {
-				again = forwarderLifetime // forwarding works, so dial less often
+				retryDelay = forwarderLifetime // forwarding works, so dial less often
 			}
-			dropped := p.fallback.dropQueue(t.now().Add(again))
+			dropped := p.fallback.dropQueue(t.now().Add(retryDelay))
 			if packet.Type != 0 {
 				dropped++
 			}

@@ -120,8 +120,8 @@ func (t *Transport) pickForwarders(p *session) (all []*session) {
 	for _, other := range t.usedPaths.pathsInUse(now) {
 		switch {
 		case other == p || !other.isDirect() || !t.supportsForwarding(other) || slices.Contains(all, other):
-		case slices.ContainsFunc(other.peer.Load().Record.Endpoints, func(at netip.AddrPort) bool {
-			return !at.Addr().IsPrivate()
+		case slices.ContainsFunc(other.peer.Load().Record.Endpoints, func(endpoint netip.AddrPort) bool {
+			return !endpoint.Addr().IsPrivate()
 		}):
 			public = append(public, other)
 		default:

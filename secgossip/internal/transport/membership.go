@@ -76,13 +76,13 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("reading issuers: %w", err)
 	}
-	news := false
+	isNew := false
 	for _, der := range issuers {
 		added, err := t.config.Trust.AddIssuer(der, t.config.Now())
 		t.CountForged(err)
-		news = news || added
+		isNew = isNew || added
 	}
-	if news && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
+	if isNew && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
 		t.parts.Owner.NoteRootChange()
 	}
 	_, body, err = wire.ReadFrame(conn, wire.FrameRevocations)

@@ -123,12 +123,12 @@ func (t *Transport) sendChallenge(p *session) bool {
 	}
 	var token [8]byte
 	rand.Read(token[:])
-	c, at := p.path.nextChallenge(t.now(), token, endpoints)
+	c, endpoint := p.path.nextChallenge(t.now(), token, endpoints)
 	if c.Try == fallbackAnswerTry {
 		p.arrival.Store(nil) // the network may no longer carry packets from that local address
 	}
 	// A failed write is treated like packet loss.
-	_ = t.sealAndWrite(p, sender, at, wire.PacketPathChallenge, c.Append(nil))
+	_ = t.sealAndWrite(p, sender, endpoint, wire.PacketPathChallenge, c.Append(nil))
 	return true
 }
 

@@ -156,13 +156,13 @@ func (p *path) nextChallenge(
 ) (wire.Challenge, netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := endpoints[p.attempts%len(endpoints)]
-	p.challenges[p.nextIndex] = challenge{token, at, now}
+	endpoint := endpoints[p.attempts%len(endpoints)]
+	p.challenges[p.nextIndex] = challenge{token, endpoint, now}
 	p.nextIndex = (p.nextIndex + 1) % pathTries
 	c := wire.Challenge{Token: token, Try: uint8(min(p.attempts, 255))}
 	p.attempts++
 	p.lastChallenge = now
-	return c, at
+	return c, endpoint
 }
 
 // recordResponse marks the path as working if token matches an open challenge, and returns that challenge.

@@ -59,21 +59,21 @@ func (t *Transport) startPortCheck(peer *guard.Peer) {
 	t.startBackground(func() {
 		t.portChecks <- struct{}{}
 		defer func() { <-t.portChecks }()
-		for _, at := range t.sessions.endpointsOf(p) {
+		for _, endpoint := range t.sessions.endpointsOf(p) {
 			if p.isCutOff.Load() || p.port.hasAccepted.Load() || t.ctx.Err() != nil {
 				return
 			}
-			t.checkPort(p, at)
+			t.checkPort(p, endpoint)
 		}
 	})
 }
 
 // checkPort connects to one endpoint of a peer. It sends a preamble, so that the peer does not count the
 // connection as unauthenticated traffic.
-func (t *Transport) checkPort(p *session, at netip.AddrPort) {
+func (t *Transport) checkPort(p *session, endpoint netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(t.ctx, portCheckTimeout)
 	defer cancel()
-	conn, err := t.config.Network.Dial(ctx, at)
+	conn, err := t.config.Network.Dial(ctx, endpoint)
 	if err != nil {
 		return
 	}
@@ -99,8 +99,8 @@ func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) 
 		return false
 	}
 	endpoints := t.sessions.endpointsOf(p)
-	for _, at := range endpoints {
-		conn, err := t.config.Network.Dial(ctx, at)
+	for _, endpoint := range endpoints {
+		conn, err := t.config.Network.Dial(ctx, endpoint)
 		if err == nil {
 			conn.Close()
 			p.port.recordAccepted()

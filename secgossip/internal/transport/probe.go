@@ -106,8 +106,8 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 		question.Subjects = append(question.Subjects, wire.OriginHint(other.Key()))
 	}
 	pending := &probe{member: member.Name, doneCh: make(chan struct{})}
-	for _, at := range self.Record.Endpoints {
-		pending.result.Endpoints = append(pending.result.Endpoints, ProbedEndpoint{At: at})
+	for _, endpoint := range self.Record.Endpoints {
+		pending.result.Endpoints = append(pending.result.Endpoints, ProbedEndpoint{At: endpoint})
 	}
 	t.probes.addProbe(question.Token, pending)
 	payload := question.Append(nil)
@@ -136,8 +136,9 @@ func (t *Transport) handleEcho(from *guard.Peer, payload []byte) error {
 	}
 	t.probes.updateProbe(echo.Token, from, func(pending *probe) {
 		if int(echo.Endpoint) < len(pending.result.Endpoints) {
-			at := &pending.result.Endpoints[echo.Endpoint]
-			at.HasShortEcho, at.HasFullEcho = at.HasShortEcho || !echo.IsFullSize, at.HasFullEcho || echo.IsFullSize
+			tested := &pending.result.Endpoints[echo.Endpoint]
+			tested.HasShortEcho, tested.HasFullEcho = tested.HasShortEcho ||
+				!echo.IsFullSize, tested.HasFullEcho || echo.IsFullSize
 		}
 	})
 	return nil
@@ -195,20 +196,20 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	ctx, cancel := context.WithTimeout(t.ctx, probeTimeout)
 	defer cancel()
 	var dials sync.WaitGroup
-	for i, at := range from.Record.Endpoints {
-		if !t.sessions.isRemote(at) {
+	for i, endpoint := range from.Record.Endpoints {
+		if !t.sessions.isRemote(endpoint) {
 			continue
 		}
-		if sender := p.primarySender.Load(); sender != nil && t.sessions.canSendTo(at) {
+		if sender := p.primarySender.Load(); sender != nil && t.sessions.canSendTo(endpoint) {
 			for range 2 { // twice, in case a datagram is lost
 				for _, full := range []bool{false, true} {
 					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), IsFullSize: full}
 					// A missing echo is a valid result.
-					_ = t.sealAndWrite(p, sender, at, wire.PacketEcho, echo.Append(nil))
+					_ = t.sealAndWrite(p, sender, endpoint, wire.PacketEcho, echo.Append(nil))
 				}
 			}
 		}
-		dials.Go(func() { report.DialResults[i] = t.dialBackLimited(ctx, from.Name, at) })
+		dials.Go(func() { report.DialResults[i] = t.dialBackLimited(ctx, from.Name, endpoint) })
 	}
 	dials.Wait()
 	for _, hint := range question.Subjects {
@@ -222,7 +223,7 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 }
 
 // dialBackLimited waits until fewer than maxProbes endpoints are being dialled, and then calls dialBack.
-func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
+func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, endpoint netip.AddrPort) wire.DialResult {
 	select {
 	case t.dialBackSlots <- struct{}{}:
 		defer func() { <-t.dialBackSlots }()
@@ -231,12 +232,12 @@ func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout/2)
 	defer cancel()
-	return t.dialBack(ctx, name, at)
+	return t.dialBack(ctx, name, endpoint)
 }
 
 // dialBack opens a stream to one endpoint of a member and classifies the result.
-func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
-	conn, _, _, err := t.dialEndpoint(ctx, ctx, at, name, wire.PurposeEpoch)
+func (t *Transport) dialBack(ctx context.Context, name pki.Name, endpoint netip.AddrPort) wire.DialResult {
+	conn, _, _, err := t.dialEndpoint(ctx, ctx, endpoint, name, wire.PurposeEpoch)
 	var late net.Error
 	switch {
 	case err == nil:

@@ -154,7 +154,7 @@ func (t *Transport) sendsRefusalProofs(member pki.Name) bool {
 
 // isRecordReplaced reports whether the roster has rejected a peer's record because a newer node has the same
 // name and another key.
-func isRecordReplaced(err error, held *guard.Peer, peer pki.Identity) bool {
-	return errors.Is(err, guard.ErrStale) && held != nil &&
-		held.Name == peer.Name && !held.Credential.SigningKey.Equal(peer.Key)
+func isRecordReplaced(err error, known *guard.Peer, peer pki.Identity) bool {
+	return errors.Is(err, guard.ErrStale) && known != nil &&
+		known.Name == peer.Name && !known.Credential.SigningKey.Equal(peer.Key)
 }

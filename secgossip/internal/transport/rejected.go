@@ -33,18 +33,18 @@ func (t *Transport) logRejectedTraffic() {
 			return
 		case <-ticker.C:
 		}
-		now := t.unauthenticatedCounts()
+		counts := t.unauthenticatedCounts()
 		var moved []any
-		for _, name := range slices.Sorted(maps.Keys(now)) {
-			if now[name] <= before[name] { // the counters of other listeners may have been reset
+		for _, name := range slices.Sorted(maps.Keys(counts)) {
+			if counts[name] <= before[name] { // the counters of other listeners may have been reset
 				continue
 			}
-			if more := now[name] - before[name]; name != dropCounterName(seal.DropSender) ||
+			if more := counts[name] - before[name]; name != dropCounterName(seal.DropSender) ||
 				more > maxQuietSenderDrops {
 				moved = append(moved, slog.Uint64(name, more))
 			}
 		}
-		before = now
+		before = counts
 		if len(moved) > 0 {
 			t.logger.Info("unauthenticated traffic rejected", moved...)
 		}

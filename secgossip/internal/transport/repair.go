@@ -45,12 +45,12 @@ func (t *Transport) readSummary(conn net.Conn) (wire.Summary, error) {
 	return wire.ParseFullSummary(body)
 }
 
-func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, theirs wire.Summary) error {
-	most := maxPiggybackBytes
+func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, peerSummary wire.Summary) error {
+	limit := maxPiggybackBytes
 	if purpose == wire.PurposeRepair {
-		most = wire.MaxRepair
+		limit = wire.MaxRepair
 	}
-	items := t.parts.Events.EventsMissingFrom(theirs, most)
+	items := t.parts.Events.EventsMissingFrom(peerSummary, limit)
 	body, err := wire.BatchRepair.Append(nil, items)
 	if err != nil {
 		return err

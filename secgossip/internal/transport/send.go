@@ -81,15 +81,15 @@ func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byt
 }
 
 // packRecords packs records and claims into as few payloads as possible, in their order.
-func packRecords(rest [][]byte) (payloads [][]byte, err error) {
-	for len(rest) > 0 {
-		n := max(1, countFitting(rest, wire.MaxPayload)) // a single record always fits
-		records, err := wire.BatchRecords.Append(nil, rest[:n])
+func packRecords(records [][]byte) (payloads [][]byte, err error) {
+	for len(records) > 0 {
+		n := max(1, countFitting(records, wire.MaxPayload)) // a single record always fits
+		payload, err := wire.BatchRecords.Append(nil, records[:n])
 		if err != nil {
 			return nil, err
 		}
-		payloads = append(payloads, records)
-		rest = rest[n:]
+		payloads = append(payloads, payload)
+		records = records[n:]
 	}
 	return payloads, nil
 }
@@ -169,9 +169,9 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 func (t *Transport) sendToOtherEndpoints(
 	p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error,
 ) error {
-	for _, at := range t.sessions.udpEndpoints(p) {
-		if at != first && t.sealAndWrite(p, sender, at, kind, payload) == nil {
-			p.moveEndpoint(at)
+	for _, endpoint := range t.sessions.udpEndpoints(p) {
+		if endpoint != first && t.sealAndWrite(p, sender, endpoint, kind, payload) == nil {
+			p.moveEndpoint(endpoint)
 			return nil
 		}
 	}

@@ -57,17 +57,17 @@ type session struct {
 // becomes the peer's endpoint. A replayed datagram cannot redirect traffic, because the replay window has
 // rejected it before.
 func (s *session) recordDatagram(from netip.AddrPort, epoch uint64) {
-	at := netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
-	if source := s.source.Load(); source == nil || *source != at {
-		s.source.Store(&at)
-		s.moveEndpoint(at)
+	endpoint := netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
+	if source := s.source.Load(); source == nil || *source != endpoint {
+		s.source.Store(&endpoint)
+		s.moveEndpoint(endpoint)
 	}
 	s.epoch.Store(epoch)
 }
 
 // moveEndpoint sets the preferred endpoint of the peer. A new endpoint restarts the path check.
-func (s *session) moveEndpoint(at netip.AddrPort) {
-	if seen := s.endpoint.Swap(&at); seen == nil || *seen != at {
+func (s *session) moveEndpoint(endpoint netip.AddrPort) {
+	if seen := s.endpoint.Swap(&endpoint); seen == nil || *seen != endpoint {
 		s.path.resetPath()
 	}
 }
@@ -130,14 +130,14 @@ func (s *session) hasOtherRunKeys() bool { return s.party.Boot != s.peer.Load().
 func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 	record := p.peer.Load().Record
 	all := make([]netip.AddrPort, 0, 2+len(record.Endpoints))
-	for _, at := range []*netip.AddrPort{p.endpoint.Load(), p.source.Load()} {
-		if at != nil && !p.hasOtherRunKeys() && !slices.Contains(all, *at) {
-			all = append(all, *at)
+	for _, endpoint := range []*netip.AddrPort{p.endpoint.Load(), p.source.Load()} {
+		if endpoint != nil && !p.hasOtherRunKeys() && !slices.Contains(all, *endpoint) {
+			all = append(all, *endpoint)
 		}
 	}
-	for _, at := range record.Endpoints {
-		if s.isRemote(at) && !slices.Contains(all, at) {
-			all = append(all, at)
+	for _, endpoint := range record.Endpoints {
+		if s.isRemote(endpoint) && !slices.Contains(all, endpoint) {
+			all = append(all, endpoint)
 		}
 	}
 	return all
@@ -145,7 +145,7 @@ func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 
 // udpEndpoints returns the endpoints of a peer to which the local UDP socket can send.
 func (s *sessions) udpEndpoints(p *session) []netip.AddrPort {
-	return slices.DeleteFunc(s.endpointsOf(p), func(at netip.AddrPort) bool { return !s.canSendTo(at) })
+	return slices.DeleteFunc(s.endpointsOf(p), func(endpoint netip.AddrPort) bool { return !s.canSendTo(endpoint) })
 }
 
 // udpEndpoint returns the destination for datagrams to a peer, the first of udpEndpoints. It returns false if
@@ -161,34 +161,34 @@ func (s *sessions) udpEndpoint(p *session) (netip.AddrPort, bool) {
 }
 
 // canSendTo reports whether the local UDP socket supports the address family of an endpoint.
-func (s *sessions) canSendTo(at netip.AddrPort) bool {
+func (s *sessions) canSendTo(endpoint netip.AddrPort) bool {
 	bound := s.config.Bind.Addr()
 	if bound.Is6() && bound.IsUnspecified() {
 		return true
 	}
-	return bound.Is4() == at.Addr().Is4()
+	return bound.Is4() == endpoint.Addr().Is4()
 }
 
 // isRemote reports whether an endpoint in a peer's record can lead to that peer. An endpoint of this node
 // cannot, even if the peer has the same address in its own network. A loopback address counts only if this
 // node also uses loopback addresses.
-func (s *sessions) isRemote(at netip.AddrPort) bool {
+func (s *sessions) isRemote(endpoint netip.AddrPort) bool {
 	self := s.config.Roster.Get(s.config.Name)
 	if self == nil {
-		return !at.Addr().IsLoopback()
+		return !endpoint.Addr().IsLoopback()
 	}
-	if slices.Contains(self.Record.Endpoints, at) {
+	if slices.Contains(self.Record.Endpoints, endpoint) {
 		return false
 	}
 	// A record never mixes loopback and other addresses.
-	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback()
+	return !endpoint.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback()
 }
 
 // recordDialSuccess makes a dialled endpoint the preferred endpoint, unless a path check has confirmed the
 // current endpoint.
-func (s *sessions) recordDialSuccess(peer *guard.Peer, at netip.AddrPort) {
+func (s *sessions) recordDialSuccess(peer *guard.Peer, endpoint netip.AddrPort) {
 	if p := s.get(peer.Name); p != nil && (p.endpoint.Load() == nil || !p.path.isWorking()) {
-		p.moveEndpoint(at)
+		p.moveEndpoint(endpoint)
 	}
 }
 
@@ -197,8 +197,8 @@ func (s *sessions) endpoints(peer *guard.Peer) []netip.AddrPort {
 	if p := s.get(peer.Name); p != nil {
 		return s.endpointsOf(p)
 	}
-	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool {
-		return !s.isRemote(at)
+	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(endpoint netip.AddrPort) bool {
+		return !s.isRemote(endpoint)
 	})
 }
 

@@ -119,11 +119,11 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 
 // setEpochs adds and removes keys to match the given epochs, and selects the primary epoch. It reports
 // whether it has removed an epoch.
-func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (removed bool) {
+func (s *sessions) setEpochs(primary uint64, secrets map[uint64]seal.EpochSecret) (removed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for number, secret := range s.epochs {
-		if held[number] == secret { // compare secrets, because two epochs can have the same number
+		if secrets[number] == secret { // compare secrets, because two epochs can have the same number
 			continue
 		}
 		removed = true
@@ -135,7 +135,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		}
 	}
 	s.dropRetiredLocked()
-	for number, secret := range held {
+	for number, secret := range secrets {
 		if _, known := s.epochs[number]; known {
 			continue
 		}
@@ -205,9 +205,9 @@ func (s *sessions) recordState(peer *guard.Peer, state State) {
 }
 
 // storeClockReading stores a reading of a member's clock that was taken between the uptimes sent and now.
-func (s *sessions) storeClockReading(peer *guard.Peer, theirs time.Time, sent, now time.Duration) {
+func (s *sessions) storeClockReading(peer *guard.Peer, peerTime time.Time, sent, now time.Duration) {
 	if p := s.get(peer.Name); p != nil {
-		p.storeClockReading(theirs, now-sent, now)
+		p.storeClockReading(peerTime, now-sent, now)
 	}
 }
 

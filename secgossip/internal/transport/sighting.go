@@ -45,8 +45,8 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 		return
 	}
 	source, record, sender := tcp.AddrPort().Addr(), p.peer.Load().Record, p.primarySender.Load()
-	isSigned := slices.ContainsFunc(record.Endpoints, func(at netip.AddrPort) bool {
-		return slots.SourceOf(at.Addr()) == slots.SourceOf(source)
+	isSigned := slices.ContainsFunc(record.Endpoints, func(endpoint netip.AddrPort) bool {
+		return slots.SourceOf(endpoint.Addr()) == slots.SourceOf(source)
 	})
 	// The sender is nil if the hello has shown another run of the peer.
 	if isSigned || sender == nil || !record.Version().HasFeature(wire.Sightings) {
@@ -55,8 +55,8 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 	payload := wire.Sighting{Millis: preamble.Millis, Random: preamble.Random, Source: source}.Append(nil)
 	// All endpoints get the report, because an attacker with a copy of the peer's home can redirect the current
 	// endpoint by a datagram.
-	for _, at := range t.sessions.udpEndpoints(p) {
-		_ = t.sealAndWrite(p, sender, at, wire.PacketSighting, payload) // the next stream is reported again
+	for _, endpoint := range t.sessions.udpEndpoints(p) {
+		_ = t.sealAndWrite(p, sender, endpoint, wire.PacketSighting, payload) // the next stream is reported again
 	}
 }
 

@@ -41,18 +41,18 @@ func (s *sources) isMemberSource(source netip.Prefix) bool {
 func (s *sources) updateFromRecord(peer *guard.Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := s.members[peer.Name]
-	if at == nil {
-		at = new(memberSources)
-		s.members[peer.Name] = at
+	prefixes := s.members[peer.Name]
+	if prefixes == nil {
+		prefixes = new(memberSources)
+		s.members[peer.Name] = prefixes
 	}
-	for _, source := range at.advertisedPrefixes {
+	for _, source := range prefixes.advertisedPrefixes {
 		s.decrementLocked(source)
 	}
-	at.advertisedPrefixes = at.advertisedPrefixes[:0]
+	prefixes.advertisedPrefixes = prefixes.advertisedPrefixes[:0]
 	for _, endpoint := range peer.Record.Endpoints {
 		source := slots.SourceOf(endpoint.Addr())
-		at.advertisedPrefixes = append(at.advertisedPrefixes, source)
+		prefixes.advertisedPrefixes = append(prefixes.advertisedPrefixes, source)
 		s.count[source]++
 	}
 }
@@ -61,11 +61,11 @@ func (s *sources) updateFromRecord(peer *guard.Peer) {
 func (s *sources) forgetSource(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := s.members[name]
-	if at == nil {
+	prefixes := s.members[name]
+	if prefixes == nil {
 		return
 	}
-	for _, source := range append(at.advertisedPrefixes, at.lastSource) {
+	for _, source := range append(prefixes.advertisedPrefixes, prefixes.lastSource) {
 		s.decrementLocked(source)
 	}
 	delete(s.members, name)
@@ -76,12 +76,12 @@ func (s *sources) forgetSource(name pki.Name) {
 func (s *sources) recordSource(name pki.Name, source netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := s.members[name]
-	if at == nil || at.lastSource == source {
+	prefixes := s.members[name]
+	if prefixes == nil || prefixes.lastSource == source {
 		return
 	}
-	s.decrementLocked(at.lastSource)
-	at.lastSource = source
+	s.decrementLocked(prefixes.lastSource)
+	prefixes.lastSource = source
 	s.count[source]++
 }
 

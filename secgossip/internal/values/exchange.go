@@ -245,14 +245,14 @@ func (x *Exchange) publishChanges(changes ...change) {
 
 // reportChanges forwards newly stored values to the node.
 func (x *Exchange) reportChanges(changes []change) {
-	var news []*Value
+	var changed []*Value
 	for _, c := range changes {
 		if c.formerValue == nil || c.formerValue.ID != c.value.ID { // otherwise only the signature is new
-			news = append(news, c.value)
+			changed = append(changed, c.value)
 		}
 	}
 	x.lag.reset()
-	x.config.Observer.NoteValues(news)
+	x.config.Observer.NoteValues(changed)
 	pace.WakeLoop(x.startupCh)
 }
 

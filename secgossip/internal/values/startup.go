@@ -30,13 +30,13 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 	defer cancel()
 	for isAnnounced := false; !x.IsCurrent(); {
 		hasValues, hasPeers := !x.config.Store.isEmpty(), len(x.config.Members.Peers()) > 0
-		var again <-chan time.Time
+		var retryTick <-chan time.Time
 		switch {
 		case hasValues && hasPeers:
 			if x.syncWithKeepersAndSample(ctx, keeperWait) {
 				return
 			}
-			again = time.After(syncPause)
+			retryTick = time.After(syncPause)
 		case hasValues && len(x.config.Members.ExpectedNames()) == 0 && x.IsKeeper():
 			return // this host is the whole cluster
 		case hasPeers && !isAnnounced:
@@ -44,7 +44,7 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 			x.announceSoon()
 		}
 		select {
-		case <-again:
+		case <-retryTick:
 		case <-x.startupCh:
 		case <-ctx.Done():
 			return

@@ -13,12 +13,12 @@ var (
 
 // appendItem appends a two-byte length and the item to dst. The item must not be empty or exceed the given limit in
 // bytes.
-func appendItem(dst, item []byte, most int) ([]byte, error) {
+func appendItem(dst, item []byte, limit int) ([]byte, error) {
 	if len(item) == 0 {
 		return dst, errItemEmpty
 	}
-	if len(item) > most {
-		return dst, fmt.Errorf("an item of %d bytes, at most %d: %w", len(item), most, ErrTooLarge)
+	if len(item) > limit {
+		return dst, fmt.Errorf("an item of %d bytes, at most %d: %w", len(item), limit, ErrTooLarge)
 	}
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(item)))
 	return append(dst, item...), nil
@@ -26,7 +26,7 @@ func appendItem(dst, item []byte, most int) ([]byte, error) {
 
 // nextItem returns the first item of a list and the remaining bytes. The item must not be empty or exceed the given
 // limit in bytes.
-func nextItem(list []byte, most int) (item, rest []byte, err error) {
+func nextItem(list []byte, limit int) (item, rest []byte, err error) {
 	if len(list) < LengthSize {
 		return nil, nil, errItemTruncated
 	}
@@ -35,8 +35,8 @@ func nextItem(list []byte, most int) (item, rest []byte, err error) {
 	switch {
 	case size == 0:
 		return nil, nil, errItemEmpty
-	case size > most:
-		return nil, nil, fmt.Errorf("an item of %d bytes, at most %d: %w", size, most, ErrTooLarge)
+	case size > limit:
+		return nil, nil, fmt.Errorf("an item of %d bytes, at most %d: %w", size, limit, ErrTooLarge)
 	case size > len(list):
 		return nil, nil, errItemTruncated
 	}

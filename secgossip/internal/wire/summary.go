@@ -39,8 +39,8 @@ func (s Summary) Append(dst []byte) ([]byte, error) { return s.append(dst, MaxSu
 // AppendFull appends the body of a FrameSummary to dst.
 func (s Summary) AppendFull(dst []byte) ([]byte, error) { return s.append(dst, MaxFullSummaryEntries) }
 
-func (s Summary) append(dst []byte, most int) ([]byte, error) {
-	if err := s.checkFields(most); err != nil {
+func (s Summary) append(dst []byte, limit int) ([]byte, error) {
+	if err := s.checkFields(limit); err != nil {
 		return dst, fmt.Errorf("event summary: %w", err)
 	}
 	dst = append(append(dst, s.FirstOrigin[:]...), s.LastOrigin[:]...)
@@ -59,8 +59,8 @@ func ParseSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxSum
 // ParseFullSummary reads the body of a FrameSummary.
 func ParseFullSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxFullSummaryEntries) }
 
-func parseSummary(raw []byte, most int) (Summary, error) {
-	if len(raw) > 16+most*SummaryEntrySize {
+func parseSummary(raw []byte, limit int) (Summary, error) {
+	if len(raw) > 16+limit*SummaryEntrySize {
 		return Summary{}, fmt.Errorf("event summary: %w", ErrTooLarge)
 	}
 	if len(raw) < 16 || (len(raw)-16)%SummaryEntrySize != 0 {
@@ -74,17 +74,17 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 			Bitmap:       binary.BigEndian.Uint64(rest[16:]),
 		})
 	}
-	if err := t.checkFields(most); err != nil {
+	if err := t.checkFields(limit); err != nil {
 		return Summary{}, fmt.Errorf("event summary: %w", err)
 	}
 	return t, nil
 }
 
-func (s Summary) checkFields(most int) error {
+func (s Summary) checkFields(limit int) error {
 	if bytes.Compare(s.FirstOrigin[:], s.LastOrigin[:]) > 0 {
 		return errors.New("range ends before it begins")
 	}
-	if len(s.Entries) > most {
+	if len(s.Entries) > limit {
 		return fmt.Errorf("%d entries: %w", len(s.Entries), ErrTooLarge)
 	}
 	for i, e := range s.Entries {

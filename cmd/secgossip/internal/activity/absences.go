@@ -23,7 +23,7 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 		switch {
 		case p.State == Done && isAbsent:
 			delete(open, p.Node)
-			if changes[i].End = later(p.Time, changes[i].Time); changes[i].State == Failed {
+			if changes[i].End = laterOf(p.Time, changes[i].Time); changes[i].State == Failed {
 				changes[i].State = Repaired
 			}
 		case p.State == Done:

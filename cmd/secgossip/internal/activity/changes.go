@@ -159,13 +159,13 @@ func joinSteps(steps []Change) (changes []Change) {
 			latest[step.Name], changes = r, append(changes, step)
 		}
 		for _, run := range step.Runs {
-			r.nodes[run.Node], r.activeAt = true, later(r.activeAt, later(run.Begin, run.End))
+			r.nodes[run.Node], r.activeAt = true, laterOf(r.activeAt, laterOf(run.Begin, run.End))
 		}
 	}
 	return changes
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}
@@ -197,7 +197,7 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 			case e.State == Done:
 				success = e
 			case e.State == Failed && success.Run != nil:
-				e.State, e.RepairedAt, e.RepairedBy = Repaired, later(success.Begin, success.End), success.text
+				e.State, e.RepairedAt, e.RepairedBy = Repaired, laterOf(success.Begin, success.End), success.text
 			case !isMember(k.node):
 				e.State = Gone
 			}
@@ -215,7 +215,7 @@ func (c *Change) summarize() {
 	}
 	if c.State == Repaired {
 		for _, run := range c.Runs {
-			c.End = later(c.End, run.RepairedAt)
+			c.End = laterOf(c.End, run.RepairedAt)
 		}
 	}
 }

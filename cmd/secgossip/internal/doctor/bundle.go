@@ -42,9 +42,9 @@ var publicSettings = strings.Fields(
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
 
 // AddHome adds the settings and the file list of a home.
-func (b *Bundle) AddHome(at homedir.Home) {
-	paths := []string{settings.MainConfigPath(at)}
-	if more, err := filepath.Glob(filepath.Join(at.ConfigDir(), "*")); err == nil {
+func (b *Bundle) AddHome(home homedir.Home) {
+	paths := []string{settings.MainConfigPath(home)}
+	if more, err := filepath.Glob(filepath.Join(home.ConfigDir(), "*")); err == nil {
 		paths = append(paths, more...)
 	}
 	for _, path := range paths {
@@ -53,8 +53,8 @@ func (b *Bundle) AddHome(at homedir.Home) {
 			b.addSettings(string(content))
 		}
 	}
-	b.addFiles(string(at))
-	if dir, err := settings.StateDirOf(at); err == nil && dir != at.DefaultStateDir() {
+	b.addFiles(string(home))
+	if dir, err := settings.StateDirOf(home); err == nil && dir != home.DefaultStateDir() {
 		b.addFiles(string(dir))
 	}
 }

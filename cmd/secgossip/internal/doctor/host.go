@@ -29,18 +29,18 @@ type host struct {
 
 // CheckHost checks the home of a node and the resources that its agent needs. The agent may be running. CheckHost
 // changes nothing. notes are observations that may be intended, so the user must judge them.
-func CheckHost(ctx context.Context, at homedir.Home, now time.Time) (found, notes []Finding) {
-	h := &host{homeDir: at}
-	files := settings.NewFiles(at, nil)
+func CheckHost(ctx context.Context, home homedir.Home, now time.Time) (found, notes []Finding) {
+	h := &host{homeDir: home}
+	files := settings.NewFiles(home, nil)
 	values, mistakes := files.Read()
 	chosen, badValues := values.Parse()
 	h.settings = chosen
-	dir := at.StateDir(chosen.StateDir)
+	dir := home.StateDir(chosen.StateDir)
 	h.readIdentity(dir)
-	all := agent.FindProblems(at, chosen, errors.Join(mistakes, files.CheckMisnamedFiles(), badValues))
-	if owner, ok := at.OtherOwner(); ok {
+	all := agent.FindProblems(home, chosen, errors.Join(mistakes, files.CheckMisnamedFiles(), badValues))
+	if owner, ok := home.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
-		h.add(Permissions, problem.OtherUsersHome.New(at, owner))
+		h.add(Permissions, problem.OtherUsersHome.New(home, owner))
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
 	for _, part := range []struct {
@@ -157,13 +157,13 @@ func (h *host) addressNote(chosen settings.Settings) []Finding {
 	if err != nil {
 		return nil
 	}
-	for _, at := range chosen.Advertise {
+	for _, endpoint := range chosen.Advertise {
 		if slices.ContainsFunc(own, func(a net.Addr) bool {
-			return strings.HasPrefix(a.String(), at.Addr().String()+"/") || at.Addr().IsLoopback()
+			return strings.HasPrefix(a.String(), endpoint.Addr().String()+"/") || endpoint.Addr().IsLoopback()
 		}) {
 			continue
 		}
-		return []Finding{NewFinding(Addresses, problem.AdvertisedElsewhere.New(at.Addr(), h.homeDir.Config()))}
+		return []Finding{NewFinding(Addresses, problem.AdvertisedElsewhere.New(endpoint.Addr(), h.homeDir.Config()))}
 	}
 	return nil
 }

@@ -31,10 +31,10 @@ type EndpointResult struct {
 // CheckReachability returns a finding for each address of the host that members cannot fully reach. It skips a private
 // address without TCP if members see the host at another address. A probe counts as successful if it succeeds from any
 // member. A failure of only some members is a problem of their path, which the reachability table shows.
-func CheckReachability(heard []ProbeReport) (found []Finding) {
+func CheckReachability(reports []ProbeReport) (found []Finding) {
 	byEndpoint := make(map[string][]EndpointResult)
 	var order, seen []string
-	for _, h := range heard {
+	for _, h := range reports {
 		if h.SeenFrom != "" {
 			seen = append(seen, h.SeenFrom)
 		}
@@ -48,54 +48,55 @@ func CheckReachability(heard []ProbeReport) (found []Finding) {
 			byEndpoint[e.Endpoint] = append(byEndpoint[e.Endpoint], e)
 		}
 	}
-	for _, at := range order {
-		if f, ok := endpointFinding(at, byEndpoint[at], seen); ok {
+	for _, endpoint := range order {
+		if f, ok := endpointFinding(endpoint, byEndpoint[endpoint], seen); ok {
 			found = append(found, f)
 		}
 	}
 	return found
 }
 
-func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, bool) {
-	has := func(such func(EndpointResult) bool) bool { return slices.ContainsFunc(all, such) }
+func endpointFinding(endpoint string, all []EndpointResult, seen []string) (Finding, bool) {
+	has := func(matches func(EndpointResult) bool) bool { return slices.ContainsFunc(all, matches) }
 	short := has(func(e EndpointResult) bool { return e.HasShortPacket })
 	full := has(func(e EndpointResult) bool { return e.HasFullPacket })
 	stream := has(func(e EndpointResult) bool { return e.Stream == "yes" })
 	stranger := has(func(e EndpointResult) bool { return e.Stream == "stranger" })
-	observed := observedAddressText(at, seen)
+	observed := observedAddressText(endpoint, seen)
 	var found problem.Problem
 	switch {
-	case !stream && isPrivate(at) && observed != "":
+	case !stream && isPrivate(endpoint) && observed != "":
 		return Finding{}, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
-		found = problem.SmallMTU.New(at)
+		found = problem.SmallMTU.New(endpoint)
 	case short && stream:
 		return Finding{}, false
 	case !short && !stream && stranger:
-		found = problem.OtherHostAnswers.New(at, "", observed)
+		found = problem.OtherHostAnswers.New(endpoint, "", observed)
 	case !short && !stream:
-		found = problem.PortBlocked.New(at, openPortHint(at, "tcp", "udp"), observed)
+		found = problem.PortBlocked.New(endpoint, openPortHint(endpoint, "tcp", "udp"), observed)
 	case !short:
-		found = problem.OnlyTCPArrives.New(at, openPortHint(at, "udp"))
+		found = problem.OnlyTCPArrives.New(endpoint, openPortHint(endpoint, "udp"))
 	default:
-		found = problem.OnlyUDPArrives.New(at, openPortHint(at, "tcp"))
+		found = problem.OnlyUDPArrives.New(endpoint, openPortHint(endpoint, "tcp"))
 	}
 	return NewFinding(Network, found), true
 }
 
-func isPrivate(at string) bool {
-	address, err := netip.ParseAddrPort(at)
+func isPrivate(endpoint string) bool {
+	address, err := netip.ParseAddrPort(endpoint)
 	return err == nil && address.Addr().IsPrivate()
 }
 
 // observedAddressText returns a phrase with the address at which other members see this host. It returns ""
-// if that address is the same as at.
-func observedAddressText(at string, seen []string) string {
+// if that address is the same as endpoint.
+func observedAddressText(endpoint string, seen []string) string {
 	for _, from := range seen {
-		mine, err := netip.ParseAddrPort(at)
-		theirs, err2 := netip.ParseAddrPort(from)
-		if err == nil && err2 == nil && mine.Addr() != theirs.Addr() && mine.Addr().Is4() == theirs.Addr().Is4() {
-			return fmt.Sprintf(": others see it at %s", theirs.Addr())
+		advertised, err := netip.ParseAddrPort(endpoint)
+		observed, err2 := netip.ParseAddrPort(from)
+		if err == nil && err2 == nil && advertised.Addr() != observed.Addr() &&
+			advertised.Addr().Is4() == observed.Addr().Is4() {
+			return fmt.Sprintf(": others see it at %s", observed.Addr())
 		}
 	}
 	return ""
@@ -108,8 +109,8 @@ var firewalls = []struct{ program, open string }{
 }
 
 // openPortHint explains how to open the port of an address in this host's firewall.
-func openPortHint(at string, protocols ...string) string {
-	_, port, _ := strings.Cut(at[strings.LastIndex(at, "]")+1:], ":")
+func openPortHint(endpoint string, protocols ...string) string {
+	_, port, _ := strings.Cut(endpoint[strings.LastIndex(endpoint, "]")+1:], ":")
 	for _, f := range firewalls {
 		if _, err := os.Stat(f.program); err != nil {
 			continue

@@ -27,8 +27,9 @@ func spaceAt(folder string) (free, files uint64, ok bool) {
 
 // clockNote returns a note if the kernel reports that the clock is not synchronized.
 func clockNote() []Finding {
-	var now unix.Timex
-	if state, err := unix.Adjtimex(&now); err != nil || state != unix.TIME_ERROR && now.Status&unix.STA_UNSYNC == 0 {
+	var timex unix.Timex
+	if state, err := unix.Adjtimex(&timex); err != nil ||
+		state != unix.TIME_ERROR && timex.Status&unix.STA_UNSYNC == 0 {
 		return nil
 	}
 	return []Finding{NewFinding(Clock, problem.ClockUnsynchronized.New())}

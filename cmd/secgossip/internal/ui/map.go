@@ -24,7 +24,7 @@ func PlaceHosts(hosts []Host) {
 	first := principalAxis(centred, nil)
 	second := principalAxis(centred, first)
 	for i, place := range places {
-		place.X, place.Y = dot(centred[i], first), dot(centred[i], second)
+		place.X, place.Y = dotProduct(centred[i], first), dotProduct(centred[i], second)
 	}
 }
 
@@ -61,19 +61,19 @@ func principalAxis(points [][]float64, not []float64) []float64 {
 	for range rounds {
 		next := make([]float64, len(direction))
 		for _, p := range points {
-			along := dot(p, direction)
+			along := dotProduct(p, direction)
 			for d := range next {
 				next[d] += along * p[d]
 			}
 		}
-		whole := math.Sqrt(dot(next, next))
+		whole := math.Sqrt(dotProduct(next, next))
 		if not != nil {
-			along := dot(next, not)
+			along := dotProduct(next, not)
 			for d := range next {
 				next[d] -= along * not[d]
 			}
 		}
-		length := math.Sqrt(dot(next, next))
+		length := math.Sqrt(dotProduct(next, next))
 		if length <= whole*1e-9 {
 			return make([]float64, len(next)) // no spread remains, except for rounding errors
 		}
@@ -85,7 +85,7 @@ func principalAxis(points [][]float64, not []float64) []float64 {
 	return direction
 }
 
-func dot(a, b []float64) (sum float64) {
+func dotProduct(a, b []float64) (sum float64) {
 	for i := range a {
 		sum += a[i] * b[i]
 	}

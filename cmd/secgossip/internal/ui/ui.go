@@ -56,11 +56,11 @@ const (
 
 // Listen listens on a loopback address. It returns ErrAddress for any other address.
 func Listen(address string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(address)
-	if err != nil || !at.Addr().IsLoopback() {
+	addr, err := netip.ParseAddrPort(address)
+	if err != nil || !addr.Addr().IsLoopback() {
 		return nil, fmt.Errorf("%q: %w", address, ErrAddress)
 	}
-	listener, err := net.Listen("tcp", at.String())
+	listener, err := net.Listen("tcp", addr.String())
 	if err != nil {
 		return nil, err
 	}
