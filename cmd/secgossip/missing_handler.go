@@ -14,6 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -57,7 +58,7 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 		return len(search) < len(without)
 	})
 	isExplained := e.warnOfUnusedFiles(search)
-	if !isExplained {
+	if !isExplained && !(len(without) == 1 && s.isAloneInRole(ctx, without[0])) {
 		e.warnOfMissingHandler(name, hosts, without)
 	}
 	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
@@ -65,6 +66,27 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 		isExplained = true
 	}
 	return isExplained && len(without) == hosts
+}
+
+// roleTag is the tag that names the purpose of a host by convention.
+const roleTag = "role"
+
+// isAloneInRole reports whether a host has a role that no other member has. It returns false if the client may not
+// read the tags.
+func (s *session) isAloneInRole(ctx context.Context, node string) bool {
+	if !s.isGranted(rpcauth.MembersRead) {
+		return false
+	}
+	listed, _ := rpc.CallWithTimeout(ctx, s.timeout, s.ListMembers, new(secgossipv1.ListMembersRequest))
+	role, otherRoles := "", make(map[string]bool)
+	for _, m := range listed.GetMembers() {
+		if m.GetName() == node {
+			role = m.GetTags()[roleTag]
+		} else {
+			otherRoles[m.GetTags()[roleTag]] = true
+		}
+	}
+	return role != "" && !otherRoles[role]
 }
 
 // dropHintIf returns err without its general hint if the command has already printed the specific fix.

@@ -95,12 +95,12 @@ func TestTopShowsTheOutcomeOfAnEvent(t *testing.T) {
 	})
 	p.view.Events = addEvents(nil, []*secgossipv1.EventRecord{userRecord("v1")})
 	for want, hosts := range map[string][]hostOutcome{
-		"":                                {{Node: "a"}, {Node: "b"}},
-		"[running on 1, ran on 1] ":       {{Node: "a", WaitingCount: 1}, {Node: "b", Runs: 2}},
-		"[FAILED on a, b, ran on 1] ":     {{Node: "a", Runs: 1, DroppedCount: 1}, {Node: "b", RemovedCount: 1}, {Node: "c", Runs: 1}},
-		"[FAILED on b, ran on 1] ":        {{Node: "a", Runs: 1}, {Node: "b", Runs: 1, MissedCount: 1}},
-		"[FAILED on a, ran on 1] ":        {{Node: "a", WaitingCount: 1, Runs: 1, Failures: 1}, {Node: "b", Runs: 1}},
-		"[FAILED on a, b, c and 1 more] ": {{Node: "a", Failures: 1}, {Node: "b", Failures: 1}, {Node: "c", Failures: 1}, {Node: "d", Failures: 1}},
+		"":                                     {{Node: "a"}, {Node: "b"}},
+		"[running on 1, ran on 1] ":            {{Node: "a", WaitingCount: 1}, {Node: "b", Runs: 2}, {Node: "c"}, {Node: "d"}},
+		"[FAILED on a, b, ran on at least 1] ": {{Node: "a", Runs: 1, DroppedCount: 1}, {Node: "b", RemovedCount: 1}, {Node: "c", Runs: 1}},
+		"[FAILED on b, ran on at least 1] ":    {{Node: "a", Runs: 1}, {Node: "b", Runs: 1, MissedCount: 1}},
+		"[FAILED on a, ran on at least 1] ":    {{Node: "a", WaitingCount: 1, Runs: 1, Failures: 1}, {Node: "b", Runs: 1}},
+		"[FAILED on a, b, c and 1 more] ":      {{Node: "a", Failures: 1}, {Node: "b", Failures: 1}, {Node: "c", Failures: 1}, {Node: "d", Failures: 1}},
 	} {
 		p.view.Outcomes = map[string][]hostOutcome{p.view.Events[0].EventID: hosts}
 		if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, " "+want+"deploy v1 by ops") {

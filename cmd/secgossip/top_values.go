@@ -113,7 +113,9 @@ func outcomeText(c activity.Change) string {
 	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
 		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
 	}
-	if nodes := c.Nodes(activity.Done); len(nodes) > 0 {
+	if nodes := c.Nodes(activity.Done); len(nodes) > 0 && c.IsPartial {
+		parts = append(parts, fmt.Sprint("ran on at least ", len(nodes)))
+	} else if len(nodes) > 0 {
 		parts = append(parts, fmt.Sprint("ran on ", len(nodes)))
 	}
 	if len(parts) == 0 {

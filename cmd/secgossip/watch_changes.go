@@ -55,9 +55,31 @@ func (cv clusterView) listChanges() []activity.Change {
 		isMember[safeText(m.Name)], present = m.isExpected(), append(present, presenceOf(m))
 	}
 	merged := activity.Merge(reports, func(node string) bool { return isMember[node] })
+	for i, c := range merged {
+		merged[i].IsPartial = cv.mayLackRuns(c)
+	}
 	changes := slices.Concat(merged, activity.ListAbsences(past, present), others)
 	activity.SortChanges(changes)
 	return changes
+}
+
+// mayLackRuns reports whether a host may have run a change without a report of that run. A silent host reports nothing.
+// The history of a host is limited, and begins again after a restore or the removal of its handler.
+func (cv clusterView) mayLackRuns(c activity.Change) bool {
+	hasReported := make(map[string]bool)
+	for _, run := range c.Runs {
+		hasReported[run.Node] = true
+	}
+	if i := slices.IndexFunc(cv.values, func(v watchedValue) bool { return v.Name == c.Name }); i >= 0 {
+		return slices.ContainsFunc(cv.values[i].Hosts, func(h activity.HostValue) bool {
+			history := cv.values[i].answers[h.Node].GetHistory()
+			return !hasReported[h.Node] && (len(history) == 0 || timeOf(history[0].GetBegin()).After(c.Time))
+		})
+	}
+	for _, h := range cv.Outcomes[c.ID] {
+		hasReported[h.Node] = true
+	}
+	return slices.ContainsFunc(cv.Members, func(m watchedMember) bool { return m.isExpected() && !hasReported[m.Name] })
 }
 
 // presenceAfter and hostChangeTexts have an entry for each type of member event that is worth a row.

@@ -74,7 +74,7 @@ func TestEachHostShowsItsLatestRunDuringARollout(t *testing.T) {
 	text := strings.Join(strings.Fields(strings.Join(p.lines(), " ")), " ")
 	for _, want := range []string{
 		"deploy v1 1/9 v1 FAILED on e; v2 FAILED on b; v2 in progress on c; v2 on a;", "NODE STATUS DEPLOY", "b alive v2 (failed)",
-		"[FAILED on b, running on 1, ran on 1] deploy v2 by ci",
+		"[FAILED on b, running on 1, ran on at least 1] deploy v2 by ci",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("top shows %q, want %q", text, want)
@@ -108,6 +108,36 @@ func TestRunInAHistoryAndInAnOutcomeCountsOnce(t *testing.T) {
 	})
 	if want := []string{"a failed exit code 1", "b done "}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestCountIsALowerBoundIfAHistoryBeginsLater(t *testing.T) {
+	v0, v1, canary := pastRun("0", "v0", 1000, ""), pastRun("1", "v1", 900, ""), pastRun("2", "v2", 5, "")
+	p := deployPage(progressByHost{
+		"a": progressAfter(v0, v1, canary), "b": progressAfter(v0, v1), "restored": progressAfter(v1),
+		"db": {Id: "1", State: "no handler"},
+	})
+	got := convertAll(p.view.listChanges(), func(c activity.Change) string { return outcomeText(c) + c.Text })
+	if want := []string{"[ran on 1] v2", "[ran on 3] v1", "[ran on at least 2] v0"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSilentHostWithAnotherRoleDoesNotCountForAValue(t *testing.T) {
+	member := func(name, status, role string) *secgossipv1.Member {
+		return &secgossipv1.Member{Name: name, Status: status, Tags: map[string]string{roleTag: role}}
+	}
+	members := buildWatchedMembers([]*secgossipv1.Member{
+		member("a", "alive", "web"), member("b", "failed", "web"), member("c", "failed", ""),
+		member("db", "failed", "db"),
+	}, "a")
+	for want, answers := range map[string]progressByHost{"a b c": {"a": progressAfter()}, "a b c db": nil} {
+		var v watchedValue
+		v.applyAnswers(&secgossipv1.Value{Id: "1"}, answers, nil, members)
+		got := slices.Sorted(slices.Values(convertAll(v.Hosts, func(h activity.HostValue) string { return h.Node })))
+		if strings.Join(got, " ") != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 

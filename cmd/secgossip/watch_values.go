@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -157,17 +158,22 @@ func (v *watchedValue) applyAnswers(
 	}
 	earlier := v.answers
 	v.answers = make(progressByHost)
+	handlerRoles := make(map[string]bool) // of the hosts that have a handler
+	for _, m := range members {
+		answer := cmp.Or(fresh[m.Name], earlier[m.Name])
+		if v.answers[m.Name] = answer; answer != nil && answer.GetState() != reconcile.StateNoHandler {
+			handlerRoles[m.Tags[roleTag]] = true
+		}
+	}
 	var hosts []activity.HostValue
 	for _, m := range members {
-		answer, hasAnswered := fresh[m.Name]
-		if !hasAnswered {
-			answer = earlier[m.Name]
-		}
-		v.answers[m.Name] = answer
+		answer, hasAnswered, role := v.answers[m.Name], fresh[m.Name] != nil, m.Tags[roleTag]
 		host := hostValueOf(safeText(m.Name), answer, stored)
 		switch {
 		case !m.isExpected() || answer.GetState() == reconcile.StateNoHandler:
 			continue
+		case answer == nil && !isLive(m.Status) && role != "" && len(handlerRoles) > 0 && !handlerRoles[role]:
+			continue // no host with this role is known to have a handler
 		case stored == nil && len(answer.GetHistory()) == 0:
 			continue // this host has had nothing to do yet
 		case slices.Contains(olderNodes, m.Name):

@@ -60,6 +60,9 @@ type Change struct {
 	State  State     `json:"state,omitempty"`
 	Runs   []Run     `json:"runs,omitempty"` // oldest first
 
+	// IsPartial reports whether further hosts may have run the change without a record of it.
+	IsPartial bool `json:"partial,omitempty"`
+
 	// LTime is the Lamport time of an event, if it is known. All steps of a rollout have the same time.
 	LTime uint64 `json:"-"`
 
@@ -86,8 +89,8 @@ func (c Change) Nodes(state State) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// maxStepPause is the longest pause between two steps of one rollout.
-const maxStepPause = 10 * time.Minute
+// MaxStepPause is the longest pause between two steps of one rollout.
+const MaxStepPause = 10 * time.Minute
 
 // Merge combines reports about values and events into changes, newest first. It joins the reports with the same id and
 // the steps of a rollout, and marks the failures that were repaired. If several reports have the same id, the first
@@ -148,7 +151,7 @@ func joinSteps(steps []Change) (changes []Change) {
 		if r != nil {
 			first := changes[r.index]
 			hasOnlyNewHosts := !slices.ContainsFunc(step.Runs, func(run Run) bool { return r.nodes[run.Node] })
-			isSoon := step.Time.Sub(r.activeAt) < maxStepPause
+			isSoon := step.Time.Sub(r.activeAt) < MaxStepPause
 			isNextStep = step.Text == first.Text && step.Client == first.Client && hasOnlyNewHosts &&
 				(step.Kind == KindValue && isSoon || step.LTime != 0 && step.LTime == first.LTime)
 		}

@@ -42,11 +42,12 @@ function describeResult(change) {
     nodesOf(change, state),
   );
   const delay = change.end ? ' after ' + formatPeriod(change.time, change.end) : '';
+  const doneHosts = done.length > 2 || change.partial ? plural(done.length, 'host') : listNames(done);
   return [
     failed.length && `Failed on ${listNames(failed)}.`,
     repaired.length && `Failed on ${listNames(repaired)}, repaired${delay}.`,
     running.length && `In progress on ${listNames(running)}.`,
-    done.length && `Done on ${done.length > 2 ? plural(done.length, 'host') : listNames(done)}.`,
+    done.length && `Done on ${change.partial ? 'at least ' : ''}${doneHosts}.`,
   ]
     .filter(Boolean)
     .join(' ');

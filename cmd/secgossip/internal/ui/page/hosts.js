@@ -151,7 +151,14 @@ const changesOf = (view, name) =>
       repaired = runs.find(run => run.state === 'repaired');
     if (runs.length)
       return [
-        {...change, runs, time: runs[0].begin, state: (repaired ?? runs.at(-1)).state, end: repaired?.repaired_at},
+        {
+          ...change,
+          runs,
+          partial: false,
+          time: runs[0].begin,
+          state: (repaired ?? runs.at(-1)).state,
+          end: repaired?.repaired_at,
+        },
       ];
     return change.kind === 'host' && change.name === name ? [change] : [];
   });
