@@ -41,6 +41,12 @@ var (
 			"that ends this warning, which otherwise lasts a day",
 			Here("secgossip handlers runs")),
 	})
+	HandlerFailedForValue = HandlerFailed.variant(Declaration{
+		Fix: Do("{} shows its output; after a failed rollout, go back with {}; "+
+			"otherwise fire the event again after you have fixed the cause. "+
+			"A successful run ends this warning, which otherwise lasts a day",
+			Here("secgossip handlers runs"), Here("secgossip set --wait {3} EARLIER-TEXT")),
+	})
 	HandlerChanged = declare(Declaration{
 		Code: "handler-changed", Severity: Advice, Kind: Handlers,
 		Text:  "{1} was changed after it failed for {2}",

@@ -101,7 +101,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 		p.Next = h.Problem.Hint
 		all = append(all, p)
 	} else { // failed runs add no information for a degraded handler
-		all = append(all, failedRunProblems(name, h.Failures)...)
+		all = append(all, failedRunProblems(name, shown.GetFilters(), h.Failures)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, problem.HandlerDropped.New(name, shown.GetDropped(), lost.UTC().Format(time.RFC3339)))
@@ -112,8 +112,9 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 // failedRunProblems returns a warning for the failed runs of a handler. It returns advice for the failed runs of its
 // earlier versions, and for the runs that may have left work undone. The problems contain no program output, because
 // other hosts receive them too.
-func failedRunProblems(handler string, failing []link.Failure) (all []problem.Problem) {
+func failedRunProblems(handler string, filters []string, failing []link.Failure) (all []problem.Problem) {
 	var failed, outdated, undone []string
+	valueName := "" // set if a failed event may be the step of a rollout
 	for _, failure := range failing {
 		event := fmt.Sprintf("%s at %s", failure.Event, time.UnixMicro(failure.Time).UTC().Format(time.RFC3339))
 		switch {
@@ -123,9 +124,15 @@ func failedRunProblems(handler string, failing []link.Failure) (all []problem.Pr
 			outdated = append(outdated, fmt.Sprintf("%s (%s)", event, failure.Reason))
 		default:
 			failed = append(failed, fmt.Sprintf("%s (%s)", event, failure.Reason))
+			name, isUser := strings.CutPrefix(failure.Event, "user:")
+			if isUser && slices.Contains(filters, "set:"+name) {
+				valueName = name
+			}
 		}
 	}
-	if len(failed) > 0 {
+	if valueName != "" {
+		all = append(all, problem.HandlerFailedForValue.New(handler, strings.Join(failed, ", "), valueName))
+	} else if len(failed) > 0 {
 		all = append(all, problem.HandlerFailed.New(handler, strings.Join(failed, ", ")))
 	}
 	if len(outdated) > 0 {

@@ -48,7 +48,11 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	}{
 		{link.Handler{}, "", ""},
 		{link.Handler{Problem: slow, Failures: failing}, "is degraded: it creeps", "hurry"},
-		{link.Handler{Failures: failing}, "failed for user:deploy at ", "fire the event again"},
+		{link.Handler{Failures: failing}, "failed for user:deploy at ", "output; fire the event again"},
+		{
+			link.Handler{Record: &secgossipv1.Handler{Filters: []string{"set:deploy", "user:deploy"}}, Failures: failing},
+			"failed for user:deploy at ", "go back with `secgossip set --wait deploy EARLIER-TEXT`",
+		},
 		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
