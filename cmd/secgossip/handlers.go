@@ -229,6 +229,10 @@ func (e *env) printRuns(runs []*secgossipv1.Run) error {
 		for _, r := range runs {
 			showRun(w, viewOfRun(r))
 		}
+		if len(runs) == 0 {
+			e.warn("no run is recorded. An agent keeps only the latest runs since its start; " +
+				"on that host, `other: journalctl -u secgossip` shows the output of earlier failures")
+		}
 	})
 }
 
