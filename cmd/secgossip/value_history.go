@@ -13,6 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -126,9 +127,44 @@ func (e *env) showHistory(ctx context.Context, s *session, name string) error {
 	})
 }
 
-// historyRows returns one row for all hosts on which a value or an event has had the same result.
+// runGroup holds the runs of one command: a value, an event, or the steps of a rollout.
+type runGroup struct {
+	latest pastRunView
+	nodes  map[string]bool
+	kind   string // "set", "event" or "rolling"
+}
+
+// isNextStep reports whether a run for another event continues the group. A history does not mark the steps of a
+// rollout, so they are recognized by their text, their client and their hosts.
+func (g *runGroup) isNextStep(run pastRunView) bool {
+	before := g.latest
+	return before.Kind == "event" && run.Kind == "event" && run.Value == before.Value && run.Client == before.Client &&
+		!g.nodes[run.Node] && run.Begin.Sub(cmp.Or(before.End, before.Begin)) < activity.MaxStepPause
+}
+
+// groupRuns returns the group for the id of each run. The runs are ordered by time.
+func groupRuns(runs []pastRunView) map[string]*runGroup {
+	groups, group := make(map[string]*runGroup), new(runGroup)
+	for _, run := range runs {
+		if known := groups[run.ID]; known != nil {
+			group = known
+		} else if group.isNextStep(run) {
+			group.kind = "rolling"
+		} else {
+			group = &runGroup{nodes: make(map[string]bool), kind: run.Kind}
+		}
+		groups[run.ID], group.latest, group.nodes[run.Node] = group, run, true
+	}
+	return groups
+}
+
+// historyRows returns one row for all hosts on which a value, an event or a rollout has had the same result.
 func historyRows(runs []pastRunView) [][]string {
-	type key struct{ id, result string }
+	type key struct {
+		group  *runGroup
+		result string
+	}
+	groups := groupRuns(runs)
 	rows, rowOf := [][]string{{"TIME", "VALUE", "BY", "WITH", "RESULT", "NODES"}}, make(map[key]int)
 	var nodes [][]string
 	for _, run := range runs {
@@ -139,13 +175,13 @@ func historyRows(runs []pastRunView) [][]string {
 		if run.Reason != "" {
 			result += ": " + run.Reason
 		}
-		i, isKnown := rowOf[key{run.ID, result}]
+		i, isKnown := rowOf[key{groups[run.ID], result}]
 		if !isKnown {
 			i, nodes = len(nodes), append(nodes, nil)
-			rowOf[key{run.ID, result}] = i
+			rowOf[key{groups[run.ID], result}] = i
 			rows = append(rows, []string{
 				run.Begin.Format(time.RFC3339), cmp.Or(shortenText(run.Value), "-"),
-				safeText(run.Client), run.Kind, safeText(result),
+				safeText(run.Client), groups[run.ID].kind, safeText(result),
 			})
 		}
 		nodes[i] = append(nodes[i], safeText(run.Node))
