@@ -64,9 +64,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		ExitCode int    `json:"exit_code"`
 	}{name, outcome.ExitCode})
 	if err == nil && outcome.ExitCode != 0 {
-		return &homedir.Problem{
-			Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output",
-		}
+		return &actionError{name, outcome.ExitCode} // the note of the run names the log
 	}
 	return err
 }

@@ -62,16 +62,21 @@ func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 }
 
 // rolloutOptions returns options that print each host when it has finished, with the output of its run. Call finish
-// after the rollout.
+// after the rollout. It returns the hosts whose failed runs were printed.
 func (e *env) rolloutOptions(
 	ctx context.Context, s *session, name string, hosts int, limit time.Duration,
-) (options client.RolloutOptions, finish func(client.Rollout)) {
+) (options client.RolloutOptions, finish func(client.Rollout) (printedNodes []string)) {
 	output := e.newRunPrinter(s, name)
 	stopOutput := output.follow(ctx, "")
-	finish = func(r client.Rollout) {
+	finish = func(r client.Rollout) []string {
 		stopOutput()
 		runs := convertAll(r.Hosts, func(h client.RolloutHost) hostRun { return hostRun{h.Node, h.EventID, h.State} })
 		output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
+		output.mu.Lock()
+		defer output.mu.Unlock()
+		return namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+			return h.Node, output.hasPrintedFailure(h.Node)
+		})
 	}
 	return client.RolloutOptions{Hosts: hosts, Limit: limit, OnChange: func(h client.RolloutHost) {
 		e.recordChange("the rollout of %s has begun, and starts no further step", name)
@@ -94,7 +99,7 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
 	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
 	rollout, err := s.FireRolling(ctx, req, options)
-	finish(rollout)
+	printedNodes := finish(rollout)
 	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
 		return s.explainCallError(err)
 	}
@@ -112,7 +117,7 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	off := namesWhere(results, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateOff })
 	switch {
 	case errors.Is(err, client.ErrRolloutStopped):
-		next := append(stepHints(rollout, "--wait=done:20m"), "the other hosts keep their state")
+		next := append(stepHints(rollout, printedNodes, "--wait=done:20m"), "the other hosts keep their state")
 		return &homedir.Problem{Err: err, Next: strings.Join(next, "\n")}
 	case err != nil:
 		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
@@ -125,12 +130,14 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 }
 
 // stepHints returns advice for the hosts that have stopped a rollout. longerWait is the flag that extends a step.
-func stepHints(r client.Rollout, longerWait string) (hints []string) {
+func stepHints(r client.Rollout, printedNodes []string, longerWait string) (hints []string) {
 	for _, h := range r.Hosts {
 		switch h.State {
 		case client.StateFailed:
 			const hint = "on that host, `other: secgossip handlers runs --event %s` shows the output"
-			hints = append(hints, fmt.Sprintf(hint, h.EventID))
+			if !slices.Contains(printedNodes, h.Node) {
+				hints = append(hints, fmt.Sprintf(hint, h.EventID))
+			}
 		case client.StateRunning:
 			hints = append(hints, fmt.Sprintf("the run goes on; if it needs more time, use %s", longerWait))
 		case client.StateNotReceived:
@@ -146,14 +153,14 @@ func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueReque
 ) error {
 	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
 	rollout, err := s.SetRolling(ctx, req.Name, req.Text, options)
-	finish(rollout)
+	printedNodes := finish(rollout)
 	if err != nil {
 		if hasSteps(rollout) || errors.Is(err, client.ErrRolloutStopped) {
 			if err := e.printStoppedRollout(ctx, s, req, rollout); err != nil {
 				return err
 			}
 		}
-		return explainStoppedRollout(s.explainStreamEnd(err), req, rollout)
+		return explainStoppedRollout(s.explainStreamEnd(err), req, rollout, printedNodes)
 	}
 	e.recordChange("the value of %s was changed", req.Name)
 	older := namesWhere(rollout.Hosts, func(h client.RolloutHost) (string, bool) { return safeText(h.Node), h.IsOlder })
@@ -189,11 +196,11 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 }
 
 // explainStoppedRollout adds the present value and the way back to an error of SetRolling.
-func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout) error {
+func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout, printedNodes []string) error {
 	if !errors.Is(err, client.ErrRolloutStopped) {
 		return explainValueError(err, req.Name)
 	}
-	next := stepHints(r, "--timeout 20m")
+	next := stepHints(r, printedNodes, "--timeout 20m")
 	present := newValueView(r.Value)
 	if present == nil {
 		next = append(next, fmt.Sprintf("to go back, run `secgossip set --wait %s EARLIER-TEXT`", req.Name))

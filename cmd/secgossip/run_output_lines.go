@@ -41,6 +41,16 @@ func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLa
 	return isHidden
 }
 
+// hasPrintedFailure reports whether the output of a failed run on a host was printed.
+func (p *runPrinter) hasPrintedFailure(node string) bool {
+	for key, run := range p.printedRuns {
+		if key.node == node && run.hasNotes {
+			return true
+		}
+	}
+	return false
+}
+
 // runKey identifies a run. A value may have several runs on one host.
 type runKey struct {
 	node    string
