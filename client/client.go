@@ -15,7 +15,7 @@
 // A client needs an identity. Run the first command on a keeper (a node that issues certificates). Then paste
 // its output into the second command on the program's host, or pass it to home.Enroll:
 //
-//	secgossip invite --client deployer --grant members:read --grant 'event:deploy'
+//	secgossip invite client deployer --grant members:read --grant 'event:deploy'
 //	secgossip --home ./deployer enroll
 //
 // # Several agents

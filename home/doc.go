@@ -14,7 +14,7 @@
 // on a keeper, a node that issues certificates. The second invitation is needed only to fire events:
 //
 //	secgossip invite myapp-1
-//	secgossip invite --client myapp --grant event:deploy
+//	secgossip invite client myapp --grant event:deploy
 //
 // Package secgossiptest creates homes and a cluster for tests. The methods of [Home] and [Node] are the single steps of
 // Start. Use them if the keys need a passphrase.

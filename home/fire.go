@@ -23,7 +23,7 @@ const (
 // request. When Fire returns, the event is on disk, and the node spreads it in the background.
 //
 // Only a client may sign an event, so the home needs a client with a grant for the event. Add the client with [Enroll]
-// and an invitation from `secgossip invite --client myapp --grant event:deploy`. Without a valid client, the error is a
+// and an invitation from `secgossip invite client myapp --grant event:deploy`. Without a valid client, the error is a
 // *Problem. The other errors are those of [secgossip.Node.Fire].
 func (n *RunningNode) Fire(req rpcauth.EventRequest) (secgossip.Event, error) {
 	signed, key, err := n.signEvent(req)

@@ -19,7 +19,7 @@ import (
 //	secgossip init --cluster demo --node web-1    # creates a cluster and its first node
 //	secgossip invite myapp-1                      # prints an invitation for another node
 //	secgossip --home /etc/myapp/home enroll       # creates that node's home from the invitation
-//	secgossip invite --client deployer --grant 'event:deploy'   # the same for a client
+//	secgossip invite client deployer --grant 'event:deploy'   # the same for a client
 //	secgossip --home ~/deployer enroll
 //
 // Give each program its own home, because a node writes its gossip keys to node/ and its state to state/.

@@ -133,10 +133,10 @@ func hintOf(err error) string {
 		return strings.Join(hints, "\n")
 	}
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		return "make a client that may: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+		return "make a client that may: `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	}
 	if exitCode(err) == exitForbidden {
-		return "your identity is in client/ of your home. To create another, run `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+		return "your identity is in client/ of your home. To create another, run `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	}
 	return ""
 }

@@ -350,7 +350,7 @@ func clientRefusalError(a *Answer) error {
 	return &problem.Problem{
 		Err: fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q",
 			ErrRefused, a.Detail),
-		Next: "the line was not used. For a client, make one by `keeper: secgossip invite --client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
+		Next: "the line was not used. For a client, make one by `keeper: secgossip invite client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 // Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is
 // one.
 const (
-	enrollClientHint = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+	enrollClientHint = "make a client: `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	mixedHomeHint    = "this home was put together from several: copy one whole home here"
 )
 
@@ -171,7 +171,7 @@ func (h Home) missingFileError(name string) *Problem {
 	case strings.HasPrefix(name, "client/") && h.HasNodeAlone():
 		p.Err = fmt.Errorf("%s is %w to call agents: no %s", h, ErrMissing, name)
 		p.Next = "commands need a client, and this home has a node alone: while its agent runs, root can look at it without one. For more, make a client: " +
-			"`keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
+			"`keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
 	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
 		p.Next = enrollClientHint
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.DefaultStateDir().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):

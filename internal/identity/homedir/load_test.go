@@ -112,7 +112,7 @@ func TestHalfAHomeIsRefused(t *testing.T) {
 		next := "secgossip invite NAME"
 		switch {
 		case h.HasClientAlone(), strings.HasPrefix(name, "client/"):
-			next = "secgossip invite --client"
+			next = "secgossip invite client"
 		case h.HasRoot(), homeFileExists(h.filePath(fileIssuerCert)):
 			next = "secgossip pki issue node NAME --role keeper"
 		}
@@ -417,7 +417,7 @@ func TestMissingHomeHasAHint(t *testing.T) {
 		t.Run(what, func(t *testing.T) { wantHint(t, err, ErrMissing, "`secgossip init --cluster NAME --node NAME`") })
 	}
 	wantHint(t, loadNode(homes(t).client), ErrMissing, "the home of a client")
-	wantHint(t, loadClient(homes(t).node), ErrMissing, "secgossip invite --client")
+	wantHint(t, loadClient(homes(t).node), ErrMissing, "secgossip invite client")
 }
 
 // `scp -r` creates a nested home if the target folder already exists.

@@ -71,7 +71,7 @@ var options = []option{
 	{key: "retry_max_attempts", flag: "retry-max", kind: number, setting: "retry-max"},
 	{key: "role", flag: "role", kind: text, hint: "set the tag `role`"},
 	{key: "rpc_addr", flag: "rpc-addr", kind: text, setting: "rpc-addr"},
-	{key: "rpc_auth", kind: text, hint: "make a client for each caller: `secgossip invite --client NAME --grant GRANT`"},
+	{key: "rpc_auth", kind: text, hint: "make a client for each caller: `secgossip invite client NAME --grant GRANT`"},
 	{key: "skip_leave_on_interrupt", kind: yesNo, setting: "skip-leave-on-interrupt"},
 	{key: "snapshot_path", flag: "snapshot", kind: text, hint: "not needed: the agent remembers members and events in its state directory"},
 	{key: "start_join", flag: "join", kind: list, setting: "join"},

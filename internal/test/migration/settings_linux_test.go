@@ -36,7 +36,7 @@ var configurations = []struct {
 	{name: "interface", files: map[string]string{"a.json": `{"interface": "lo", "discover": "my cluster"}`}, want: `bind: 127.0.0.1`, remarks: "bind is 127.0.0.1"},
 	{name: "members to join", files: map[string]string{"a.json": `{"start_join": ["127.0.0.1"], "retry_join": ["seed.example.com", "10.0.0.1:7946"], "retry_interval": "15s", "retry_max_attempts": 10}`}, want: `retry-max: 11`, remarks: "--beside"},
 	{name: "encryption", files: map[string]string{"a.json": `{"encrypt_key": "cg8StVXbQJ0gPvMd9o7yrg==", "keyring_file": "/etc/serf/keyring"}`}, remarks: "keepers make and replace the keys"},
-	{name: "authentication", files: map[string]string{"a.json": `{"rpc_auth": "secret"}`}, remarks: "secgossip invite --client"},
+	{name: "authentication", files: map[string]string{"a.json": `{"rpc_auth": "secret"}`}, remarks: "secgossip invite client"},
 	{name: "log", files: map[string]string{"a.json": `{"log_level": "WARN", "enable_syslog": true, "syslog_facility": "LOCAL3"}`}, want: `log-level: WARN`, remarks: "stderr"},
 	{name: "path of a handler", files: map[string]string{"a.json": `{"event_handlers": ["DIR/h.sh", "member-join,member-leave=DIR/h.sh"]}`}, want: `member-join,member-leave=`},
 	{name: "command lines", files: map[string]string{"a.json": `{"event_handlers": ["user:deploy=python3 DIR/x.py", "query:load=uptime", "member-failed=echo $SERF_EVENT | tee -a OUT/log >/dev/null"]}`}, want: `query:load=uptime`},
