@@ -128,7 +128,13 @@ func (e *env) addAgents(ctx context.Context, list *agentList, args []string) err
 		if err != nil || agent.Node == "" {
 			return fmt.Errorf("%w: %.64q: want NODE@HOST:PORT, such as web-2@198.51.100.9:7373", errUsage, arg)
 		}
+		if err := checkAgentAddress(agent.Addr); err != nil {
+			return fmt.Errorf("%w: %.64q: %w", errUsage, arg, err)
+		}
 		added = append(added, agent)
+	}
+	if err := e.checkNodeNames(ctx, list.home, added); err != nil {
+		return err
 	}
 	return e.storeAddedAgents(list, added)
 }
