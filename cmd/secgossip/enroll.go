@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -91,12 +92,23 @@ type enrollInput struct {
 	packed     *homedir.Packed
 }
 
+// idleInputDelay is the time after which enroll on a member explains why it waits. It has no deadline, because the
+// command at the other end of the pipe may be asking for a passphrase.
+const idleInputDelay = 10 * time.Second
+
 // readEnrollInput reads stdin. It returns an error if the input is an invitation that the home cannot use.
 func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInput, error) {
 	occupied := home.CheckEnroll()
 	// A pipe may bring a new identity for a member. In all other cases, fail before the prompt.
-	if _, isTyped := terminalOf(e.stdin); occupied != nil && (isTyped || home.IsEmpty() || home.HasClientAlone()) {
+	_, isTyped := terminalOf(e.stdin)
+	if occupied != nil && (isTyped || home.IsEmpty() || home.HasClientAlone()) {
 		return enrollInput{}, occupied
+	}
+	if !isTyped && !home.IsEmpty() {
+		notice := time.AfterFunc(idleInputDelay, func() {
+			e.warn("this host is already a member; waiting for its new identity or a client's invitation on stdin")
+		})
+		defer notice.Stop()
 	}
 	input, err := readUntilCanceled(ctx, e.readInvitationOrPacked)
 	switch {
