@@ -32,6 +32,7 @@ type session struct {
 
 	isNearby     bool           // the agent's address is on this host
 	isLocalAgent bool           // the agent belongs to this home and runs on this host
+	isClientOnly bool           // the home has no node, so commands for the agent's host cannot use it
 	host         *client.Client // additional connection through the host socket, or nil
 }
 
@@ -73,6 +74,7 @@ func (e *env) connect() (*session, error) {
 	isOwn := isNearby && e.rpcAddr == "" && !home.HasClientAlone()
 	s := &session{
 		Client: agent, operator: operator, addr: shown, timeout: e.timeout, isNearby: isNearby, isLocalAgent: isOwn,
+		isClientOnly: home.HasClientAlone(),
 	}
 	e.reportSkippedAgents(s)
 	return s, nil

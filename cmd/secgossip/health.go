@@ -72,6 +72,9 @@ func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv
 		return healthView{}, nil, err
 	}
 	a.problems = answer.GetProblems()
+	if s.isClientOnly {
+		nameHostInFixes(a.problems, a.info.GetSections()["agent"].GetValues()["name"])
+	}
 	return healthOf(a, time.Now()), a.members, nil
 }
 
