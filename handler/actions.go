@@ -75,8 +75,7 @@ func (a *sharedAction) awaitFreshOutcome(
 		runCtx, cancel := context.WithCancelCause(r.ctx)
 		run = &actionRun{name: a.Name, doneCh: make(chan struct{}), cancel: func() { cancel(action.ErrCancelled) }}
 		a.nextRun = run
-		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
-		// call.
+		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this call.
 		r.workers.Go(func() { a.runAction(runCtx, r, run, asker) })
 	}
 	run.limit = max(run.limit, limit)
@@ -120,7 +119,7 @@ func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 		defer a.mu.Unlock()
 		pause := actionPause
 		if ctx.Err() != nil {
-			pause -= time.Since(begin) // a rollback waits
+			pause -= time.Since(begin) // shorter after a cancellation, because a rollback may be waiting
 		}
 		a.activeRun, run.requesters = nil, nil
 		time.AfterFunc(pause, func() { a.slot <- struct{}{} })
@@ -146,7 +145,7 @@ func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 	r.logger().Log(context.Background(), level, "action done", attrs...)
 }
 
-// findFailedAction returns the name and the output of the last run that has ended with a failure.
+// findFailedAction returns the name and the output of the last failed run.
 func findFailedAction(runs []*actionRun) (name string, output []byte) {
 	for _, run := range runs {
 		select {

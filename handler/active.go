@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
-// activeRun is a run from the moment at which its turn has come until its end.
+// activeRun is a run that has left the queue, no longer waits for other handlers, and has not ended.
 type activeRun struct {
 	event  Event
 	begin  time.Time
@@ -53,16 +53,16 @@ func (l *activeRunList) listRuns() []*activeRun {
 // isEventOrValue reports whether e is a user event or a value.
 func (e Event) isEventOrValue() bool { return e.Kind == KindUser || e.Kind == KindValue }
 
-// firstText returns a copy of the first 512 bytes of the payload of a user event or a value.
-func (e Event) firstText() []byte {
+// payloadPrefix returns a copy of the first 512 payload bytes of a user event or a value.
+func (e Event) payloadPrefix() []byte {
 	if !e.isEventOrValue() {
 		return nil
 	}
 	return slices.Clone(e.Payload[:min(len(e.Payload), reconcile.MaxText)])
 }
 
-// describeEarlierRunLocked returns for which run the handler waits before it can run for value, or "" if there is
-// none. It does not reveal the text of another name, because the reader may have only the grant for this name.
+// describeEarlierRunLocked describes the active run that delays the run for value. It returns "" if there is none. It
+// shows the payload only for a run with the value's name, because the reader may have no grant for other names.
 func (r *Runner) describeEarlierRunLocked(w *worker, value Event) string {
 	runs := w.active.listRuns()
 	if slices.ContainsFunc(runs, func(run *activeRun) bool { return run.event.EventID == value.EventID }) {
@@ -83,7 +83,8 @@ func (r *Runner) describeEarlierRunLocked(w *worker, value Event) string {
 	return fmt.Sprintf("waits for %s, which began at %s", subject, run.begin.UTC().Format(time.RFC3339))
 }
 
-// describeLaterRun returns the active run for an event that may replace the text of a completed value, or "".
+// describeLaterRun describes an active run for an event with the name of value and a different payload. It
+// returns "" if there is none.
 func (w *worker) describeLaterRun(value Event) string {
 	for _, run := range w.active.listRuns() {
 		e := run.event
@@ -94,7 +95,8 @@ func (w *worker) describeLaterRun(value Event) string {
 	return ""
 }
 
-// RunState is an active or finished run. An active run has only its handler, its event, its start and its output.
+// RunState describes an active or finished run. For an active run, Result holds only the handler, the event,
+// the start time and the output so far.
 type RunState struct {
 	Result
 	IsActive     bool
@@ -112,7 +114,7 @@ func (r *Runner) LatestRuns(name string) (runs []RunState) {
 	defer r.mu.RUnlock()
 	isWanted := func(e Event) bool { return e.isEventOrValue() && e.Name == name }
 	for number, w := range r.handlers {
-		active, first := w.active.listRuns(), len(runs) // a run enters the history before it leaves this list
+		active, first := w.active.listRuns(), len(runs) // read before the history, so that no ending run is missed
 		var latest Result
 		for _, result := range r.history.listResults() {
 			if result.counters == w.handlerCounters && isWanted(result.Event) {
@@ -126,7 +128,7 @@ func (r *Runner) LatestRuns(name string) (runs []RunState) {
 		}
 		for _, run := range active {
 			if read := run.readOutput.Load(); read != nil && isWanted(run.event) && !run.begin.Equal(latest.Begin) {
-				result := Result{Event: run.event, Text: run.event.firstText(), Begin: run.begin}
+				result := Result{Event: run.event, Text: run.event.payloadPrefix(), Begin: run.begin}
 				result.Stdout, result.Stderr = (*read)()
 				runs = append(runs, RunState{Result: result, IsActive: true})
 			}

@@ -6,15 +6,16 @@ import (
 	"slices"
 )
 
-// This file implements Settings.Cancel. A run enters the list of active runs and then looks for a later event. A later
-// event enters the queue and then looks for active runs. So at least one of the two finds the other.
+// This file implements Settings.Cancel. A starting run registers as active, and then searches the queue for a
+// later event. A new event is queued, and then cancels the active runs. With this order, a race between the
+// two cannot lose a cancellation.
 
 // errCancelled is the error of a run that a later value or event has ended.
 var errCancelled = errors.New("cancelled: a later value or event has replaced it")
 
-// cancels reports whether later ends or prevents the run for e. The same text cancels nothing, so that two clients that
-// deploy one release both succeed.
-func (w *worker) cancels(later, e Event) bool {
+// shouldCancel reports whether the event or value later must end or prevent the run for e. It returns false
+// for equal payloads, so that two clients that deploy the same release both succeed.
+func (w *worker) shouldCancel(later, e Event) bool {
 	switch {
 	case !e.isEventOrValue() || later.Name != e.Name:
 		return false
@@ -26,20 +27,20 @@ func (w *worker) cancels(later, e Event) bool {
 	return later.Kind == KindUser && later.LTime > e.LTime
 }
 
-// cancelEarlierRuns ends the runs that later replaces, and the actions that only these runs need. Such an action may
-// have outlived its run.
+// cancelEarlierRuns ends the runs that the event or value later replaces. It also ends the actions that only
+// these runs have requested, even if the runs have already ended.
 func (w *worker) cancelEarlierRuns(later Event) {
 	if !w.spec.Settings.Cancel {
 		return
 	}
 	for _, run := range w.active.listRuns() {
-		if w.cancels(later, run.event) {
+		if w.shouldCancel(later, run.event) {
 			run.cancel(errCancelled)
 		}
 	}
 	for _, shared := range w.actions {
 		shared.withdrawRequests(func(by *actionRequests) bool {
-			return by.handler == w.handlerCounters && w.cancels(later, by.run.event)
+			return by.handler == w.handlerCounters && w.shouldCancel(later, by.run.event)
 		})
 	}
 }
@@ -52,7 +53,7 @@ func (w *worker) isCancelledByQueue(e Event) bool {
 	w.queue.mu.Lock()
 	defer w.queue.mu.Unlock()
 	return slices.ContainsFunc(w.queue.events, func(later queuedEvent) bool {
-		return later.event.Kind == KindUser && w.cancels(later.event, e)
+		return later.event.Kind == KindUser && w.shouldCancel(later.event, e)
 	})
 }
 

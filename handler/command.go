@@ -98,8 +98,7 @@ func checkNotWorldWritable(path string) error {
 	}
 }
 
-// isFile reports whether path is a regular file. If executable is true, the file must also have an execute
-// bit.
+// isFile reports whether path is a regular file. If executable is true, the file must also have an execute bit.
 func isFile(path string, executable bool) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular() && (!executable || info.Mode()&0o111 != 0)

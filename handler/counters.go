@@ -16,8 +16,7 @@ type handlerCounters struct {
 	active         activeRunList
 }
 
-// Totals holds sums over all handlers since New, including handlers that a reload has removed. The sums never
-// decrease.
+// Totals holds sums over all handlers since New, including handlers that a reload has removed. The sums never decrease.
 type Totals struct {
 	Runs     uint64 // finished runs, including failures
 	Failures uint64

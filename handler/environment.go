@@ -19,8 +19,7 @@ const (
 	membersVariable = "SECGOSSIP_MEMBERS" // path of the file with Config.Members
 )
 
-// environment returns the environment of a run as sorted NAME=value strings. home is the run's private
-// directory.
+// environment returns the environment of a run as sorted NAME=value strings. home is the run's private directory.
 //
 // Threat L04: the run inherits nothing from the agent. Threat C12: values from the network are checked again
 // here, because a newline or an escape sequence can break a careless script.
@@ -112,8 +111,7 @@ func variableName(tag string) string {
 	}, strings.ToUpper(tag))
 }
 
-// isPrintableText reports whether s is valid UTF-8 without control characters, line breaks or bidirectional
-// marks.
+// isPrintableText reports whether s is valid UTF-8 without control characters, line breaks or bidirectional marks.
 func isPrintableText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }

@@ -18,14 +18,14 @@ type Failure struct {
 	// IsOutdated reports whether the program or the settings of the handler have changed since the run.
 	IsOutdated bool `json:"-"`
 
-	version string // result of Spec.readVersion for the run; empty if it is not known
+	version string // result of Spec.readVersion for the run; empty if unknown
 }
 
 // failures holds the failures of one handler by event. The zero value is ready for use.
 type failures struct {
 	mu      sync.Mutex
-	byEvent map[string]Failure // by event
-	savedAt time.Time          // time of the latest change that had to be saved
+	byEvent map[string]Failure
+	savedAt time.Time // time of the latest change that had to be saved
 }
 
 const (
@@ -48,7 +48,7 @@ func (f *failures) noteResult(r Result) (changed bool) {
 		return false // a stop of the agent or an expired query is no fault of the handler
 	}
 	if r.Err == errCancelled {
-		return false // the run that follows decides
+		return false // only the result of the replacing run counts
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +56,7 @@ func (f *failures) noteResult(r Result) (changed bool) {
 		if !r.Done() {
 			return false // ValueProgress reports the failure until a run succeeds
 		}
-		// The value has replaced an event of the same name that failed.
+		// A successful run for a value clears the failure of an event with the same name.
 		event := Event{Kind: KindUser, Name: r.Event.Name}.formatKindAndName()
 		if _, failed := f.byEvent[event]; failed {
 			delete(f.byEvent, event)

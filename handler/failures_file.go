@@ -20,8 +20,8 @@ type failuresFile struct {
 	isDropDue atomic.Bool // a write for dropped events is scheduled
 }
 
-// savedFailure is an entry of Config.FailuresFile. It holds a failure, or the count of dropped events with the time of
-// the latest drop.
+// savedFailure is an entry of Config.FailuresFile. It holds either a failure, or the number of dropped events
+// and the time of the latest drop.
 type savedFailure struct {
 	Failure
 	DroppedCount uint64 `json:"Dropped,omitempty"`

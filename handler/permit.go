@@ -8,8 +8,8 @@ func (w *worker) checkClient(e Event) error {
 	return w.config.Permit(e)
 }
 
-// checkRequesters returns nil if Config.Permit still accepts the client of one of the runs that requested an action.
-// Otherwise it returns one of the refusals.
+// checkRequesters returns nil if Config.Permit still accepts the client of at least one requester. Otherwise
+// it returns the error for the last requester.
 func checkRequesters(requesters []*actionRequests) (refusal error) {
 	for _, requester := range requesters {
 		if refusal = requester.checkClient(); refusal == nil {

@@ -87,8 +87,8 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	return overflowBegins
 }
 
-// putBack returns a taken event to the front of the queue.
-func (q *queue) putBack(e Event) {
+// pushFront returns a taken event to the front of the queue.
+func (q *queue) pushFront(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	next := queuedEvent{event: e}
@@ -189,7 +189,7 @@ func (q *queue) earliestSequence() (turn uint64, ok bool) {
 			turn, ok = taken, true
 		}
 	}
-	for i := 0; !ok && i < len(q.events); i++ { // queued events are newer than events in progress
+	for i := 0; !ok && i < len(q.events); i++ { // needed only if no older event is in progress
 		turn = q.events[i].event.sequence
 		ok = turn > 0
 	}

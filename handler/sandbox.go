@@ -119,8 +119,7 @@ func (s Spec) checkClient(private []string) error {
 	return nil
 }
 
-// newSandboxRun returns a run that receives e in its environment and on standard input. agent is
-// Config.Agent.
+// newSandboxRun returns a run that receives e in its environment and on standard input. agent is Config.Agent.
 func newSandboxRun(s Settings, agent string, e Event) sandbox.Run {
 	if e.Kind == KindValue {
 		e.Kind = KindUser

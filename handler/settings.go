@@ -20,8 +20,7 @@ type Sandbox string
 const (
 	// Strict refuses to run handlers on such a host. It is the default.
 	Strict Sandbox = "strict"
-	// Reduced runs handlers with the available layers, which Stats.Layers lists. Handlers still never run as
-	// root.
+	// Reduced runs handlers with the available layers, which Stats.Layers lists. Handlers still never run as root.
 	Reduced Sandbox = "reduced"
 )
 
@@ -32,8 +31,7 @@ const (
 	// InputSerf passes an event as Serf does, in environment variables and on standard input. See Event. It
 	// is the default.
 	InputSerf Input = "serf"
-	// InputJSON passes one JSON document on standard input. The environment then contains no text from the
-	// network.
+	// InputJSON passes one JSON document on standard input. The environment then contains no text from the network.
 	InputJSON Input = "json"
 )
 
@@ -118,9 +116,8 @@ type Settings struct {
 	// Network allows a handler to use the network.
 	Network bool
 
-	// Client is the home directory of a client identity with which the handler may call the agent. The
-	// handler's user must own the directory. The handler receives the path in SECGOSSIP_HOME and may use the
-	// network.
+	// Client is the home directory of a client identity with which the handler may call the agent. The handler's user
+	// must own the directory. The handler receives the path in SECGOSSIP_HOME and may use the network.
 	Client string
 
 	// Actions maps names to commands for /bin/sh -c that a handler may ask the agent to run. An action has

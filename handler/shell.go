@@ -136,8 +136,7 @@ func (p *commandLineParser) addLoopValues(loop *syntax.ForClause) {
 	}
 }
 
-// These commands run a program or a script from their arguments. Interpreters also run files that are not
-// executable.
+// These commands run a program or a script from their arguments. Interpreters also run files that are not executable.
 var (
 	wrappers     = strings.Fields("exec command env nohup nice ionice chrt timeout time setsid stdbuf flock xargs find sudo su runuser setpriv chroot unshare busybox watch")
 	interpreters = strings.Fields(". source sh ash bash dash ksh zsh perl ruby node php lua awk make")

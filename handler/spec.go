@@ -19,10 +19,9 @@ import (
 //	member-join,member-leave=./membership.py     two kinds of member events
 //	query:load=/usr/local/lib/secgossip/load.sh  the output answers the query
 //
-// The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user,
-// user:NAME, query, query:NAME and *. secgossip adds member-evict, member-quarantine, epoch and set:NAME. A handler
-// runs at most once per event, even if several filters match. Serf would run x twice for
-// "user,user:deploy=x".
+// The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query,
+// query:NAME and *. secgossip adds member-evict, member-quarantine, epoch and set:NAME. A handler runs at most once per
+// event, even if several filters match. Serf would run x twice for "user,user:deploy=x".
 //
 // The program is the path of an ELF file or a script. /bin/sh runs a script that has no #! line. Any other
 // text is a command line for /bin/sh -c, into which no event data is inserted.
@@ -45,8 +44,7 @@ type Spec struct {
 	// result of String is used.
 	Name string
 
-	// Settings override Config.Settings for this handler. Unset fields are inherited, and path lists are
-	// combined.
+	// Settings override Config.Settings for this handler. Unset fields are inherited, and path lists are combined.
 	Settings Settings
 }
 
@@ -144,8 +142,7 @@ func (s Spec) title() string {
 	return s.String()
 }
 
-// String formats the spec for ParseSpec. It always includes the filter, even *, and omits the name and the
-// settings.
+// String formats the spec for ParseSpec. It always includes the filter, even *, and omits the name and the settings.
 func (s Spec) String() string {
 	return strings.Join(mapSlice(s.Filters, Filter.String), ",") + "=" + s.Program
 }

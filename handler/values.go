@@ -23,8 +23,9 @@ import (
 // runs are repeated. The program receives KindUser, so that one script serves events and values.
 const KindValue Kind = "set"
 
-// ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists,
-// or if it skips a value because it has completed a later event. With Settings.Cancel, a later event is enough.
+// ErrSuperseded is passed to Config.OnDrop if a handler skips an outdated event or value. A later value
+// outdates both. A later event outdates a value once the handler has completed that event. With
+// Settings.Cancel, a later event outdates both at once.
 var ErrSuperseded = fmt.Errorf("not run: %w", errors.New("a later value has replaced it"))
 
 // ValueProgress is the progress of all handlers of a Runner with one value.
@@ -36,11 +37,11 @@ type ValueProgress struct {
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known
 
-	// OtherRun describes an active run for which a handler waits, or which follows the completed value with another
-	// text. It is usually empty.
+	// OtherRun describes an active run that delays this value. If the value is completed, it describes an
+	// active run for an event with a different text. It is usually empty.
 	OtherRun string
 
-	// LaterText is the payload of a later event, because of which a handler skips the value. It is usually empty.
+	// LaterText is the payload of a later event that makes a handler skip the value. It is usually empty.
 	LaterText []byte
 
 	// LastFailure is the reason why the latest run for a value or an event of this name has failed. It is empty if that
@@ -101,8 +102,8 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	return sum
 }
 
-// ValueNames returns the names for which a handler with a filter set:NAME has run, in order. These names need not have
-// a value, because runs for events count.
+// ValueNames returns the sorted names for which a handler with a filter set:NAME has run. The result includes
+// names that have no value, if the handler has run for an event.
 func (r *Runner) ValueNames() (names []string) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -168,7 +169,7 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	for _, e := range r.values.listCurrentValues() {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
-			if w.values.AdoptEvent(w.identifyValue(e), e.Payload, time.Now()) {
+			if w.values.CompleteByEvent(w.identifyValue(e), e.Payload, time.Now()) {
 				r.values.requestSave()
 			}
 			if isDue, next := w.values.ClaimRun(w.identifyValue(e), time.Now()); isDue {
@@ -234,7 +235,8 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 	r.saveValues()
 }
 
-// endValueRun lets the handler run for the name of a value again. An empty failure means that it completed the value.
+// endValueRun records the end of the run for the value e, so that the next run for its name can begin. An
+// empty failure means that the run succeeded.
 func (w *worker) endValueRun(e Event, failure string) {
 	w.values.EndRun(w.identifyValue(e), e.Payload, failure, time.Now())
 	w.schedule.wakeUp()

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
-// eventSaveDelay is how long a run for an event is active before its start is stored. Short runs need only one write.
+// eventSaveDelay is the delay before the start of a run for an event is saved. A shorter run is saved only at its end.
 const eventSaveDelay = 250 * time.Millisecond
 
 // ValueHistory returns the last 20 runs for a name, oldest first. It includes runs for events if their handler also
@@ -27,8 +27,9 @@ func (r *Runner) ValueHistory(name string) (runs []reconcile.Run) {
 
 // recordAttempt adds a run that is about to start to the history. The caller passes the result to finish.
 //
-// The attempt for a value is on disk first, so that a release that crashes its host causes no loop of restarts. A
-// failed write does not prevent the run, because a rollback must also work on a full disk.
+// For a value, it saves the history before the program starts. Otherwise a release that crashes its host
+// would run again at once after each reboot. A failed write does not prevent the run, because a rollback must
+// also work on a full disk.
 func (w *worker) recordAttempt(r *Runner, e Event) (finish func(Result)) {
 	if !e.isEventOrValue() || !w.spec.Matches(Event{Kind: KindValue, Name: e.Name}) {
 		return func(Result) {}

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// readVersion returns a text that changes with the settings of the handler and with its program file. A failure of an
-// earlier version is no evidence that the handler is still broken.
+// readVersion returns a fingerprint of the handler's settings and program file. It identifies failures from
+// before a change, which the change may have fixed.
 func (s Spec) readVersion() string {
 	hash := sha256.New()
 	_ = json.NewEncoder(hash).Encode(s) // a Spec holds only texts and numbers

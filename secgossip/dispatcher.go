@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// dispatcher passes the calls of a part to the parts that were created after it, and to the program. No part calls it
-// before makeParts has returned. It is a separate type, so that its methods are not in the API of Node.
+// dispatcher forwards calls from a part (a component of Node) to parts that were created later, and to the program. No
+// part calls it before makeParts has returned. It is a separate type, so that its methods are not in the API of Node.
 type dispatcher struct{ *Node }
 
 // Calls of the roster; see guard.RosterObserver.

@@ -7,9 +7,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// ShutOut is an error that explains why the cluster does not accept this node as a member. It wraps
-// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. It has these
-// methods:
+// ShutOut is an error that explains why the cluster does not accept this node as a member. It wraps pki.ErrRevoked,
+// pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. It has these methods:
 //
 //	Error() string
 //	Unwrap() error
@@ -25,8 +24,7 @@ var (
 	ErrNotLetIn = health.ErrRefused
 )
 
-// Authorities returns the certificate authorities of the cluster: the root CA, and the issuing CA of each
-// keeper.
+// Authorities returns the certificate authorities of the cluster: the root CA, and the issuing CA of each keeper.
 func (n *Node) Authorities() []pki.Description { return n.health.Authorities() }
 
 // StillAccepted returns the revoked keepers whose issuing CAs some members still accept, and the names of

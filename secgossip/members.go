@@ -53,8 +53,7 @@ var Statuses = members.Statuses
 // State is a more detailed form of Status. Status keeps to the terms of Serf.
 type State = members.State
 
-// These states have no Status of the same name. A member that is away or unseen for too long has
-// StatusFailed.
+// These states have no Status of the same name. A member that is away or unseen for too long has StatusFailed.
 const (
 	StateAway   = members.StateAway   // the agent was stopped, as for a reboot, and is expected back
 	StateUnseen = members.StateUnseen // known from an earlier run of this node, but not seen in this run
@@ -125,8 +124,7 @@ func (n *Node) Member(name string) (Member, bool) {
 	return n.addFullRelease(cloneMember(m)), ok
 }
 
-// Holder returns the node that owns a name, even if it has failed or is away. It returns false if the name is
-// free.
+// Holder returns the node that owns a name, even if it has failed or is away. It returns false if the name is free.
 func (n *Node) Holder(name string) (Member, bool) {
 	m, ok := n.members.Holder(name)
 	return cloneMember(m), ok
@@ -142,7 +140,7 @@ const (
 	// rejoinGrace is how long after the start AwaitMembers waits. Live members answer within a few round trips.
 	rejoinGrace = time.Second
 
-	// rejoinPollShare sets the pause between two checks of AwaitMembers, as a share of the time since the start.
+	// rejoinPollShare divides the time since the start to give the pause between two checks of AwaitMembers.
 	rejoinPollShare = 20
 )
 
@@ -159,8 +157,7 @@ func (n *Node) AwaitMembers(ctx context.Context) {
 	}
 }
 
-// Coordinate returns the coordinate that a member last reported. The error is ErrNoCoordinate or
-// ErrUnknownMember.
+// Coordinate returns the coordinate that a member last reported. The error is ErrNoCoordinate or ErrUnknownMember.
 func (n *Node) Coordinate(name string) (*Coordinate, error) { return n.members.Coordinate(name) }
 
 // ForceLeave verifies, applies and gossips a removal that the client with the given key has signed. It

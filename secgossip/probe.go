@@ -40,8 +40,9 @@ type ProbedEndpoint struct {
 // ErrTooOld is returned if a member's version does not support a request.
 var ErrTooOld = errors.New("it runs an older version")
 
-// Probes asks up to 12 random live members to test whether they can reach each endpoint of this node. The
-// first result is this node's own report, which has only Node and Ways.
+// Probes tests whether other members can reach this node. It asks up to 12 random live members to contact
+// each address of this node, and returns one report per member. An additional first entry holds this node's
+// own routes to these members, and sets only Node and Ways.
 func (n *Node) Probes(ctx context.Context) []Probe {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -69,8 +69,7 @@ type Reply = queries.Reply
 
 // The methods that ask and answer queries return these errors. Ask also returns some errors of Fire.
 var (
-	// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this
-	// node.
+	// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this node.
 	ErrNoQuery = queries.ErrNoQuery
 
 	// ErrOrigin is returned if a client submits a query that names another node as its origin.

@@ -10,8 +10,8 @@ import (
 // releaseTimeout is how long AwaitMembers waits for the versions of development builds.
 const releaseTimeout = 500 * time.Millisecond
 
-// awaitReleases fetches the versions that the records of members lack. A program without a version of its own
-// probably shows none, so it sends no requests.
+// awaitReleases fetches the versions that are missing from the records of members. It does nothing if
+// Config.Release is empty, because such a program probably displays no versions.
 func (n *Node) awaitReleases(ctx context.Context) {
 	if n.config.Release == "" {
 		return

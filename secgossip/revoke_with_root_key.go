@@ -59,7 +59,7 @@ func (ss *SavedState) RevokeByRoot(
 		case revocation.Subject.Kind == wire.KindNode && revocation.Subject.Name == order.Name:
 			keys[revocation.Subject.Key] = true
 		case revocation.Keeper != order.Name:
-		case revocation.Subject.Kind == wire.KindNode && ss.knownAsKeeper(revocation.Subject.Name):
+		case revocation.Subject.Kind == wire.KindNode && ss.isKnownKeeper(revocation.Subject.Name):
 			valid = append(valid, revocation.Subject.Name)
 		default:
 			all = append(all, revocation.Revocation)
@@ -92,8 +92,8 @@ func (ss *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation,
 	return ss.signWithOneTimeKeeper(root, all, now)
 }
 
-// knownAsKeeper reports whether a node of this name has, or had, an issuing CA.
-func (ss *SavedState) knownAsKeeper(name string) bool {
+// isKnownKeeper reports whether a node of this name has, or had, an issuing CA.
+func (ss *SavedState) isKnownKeeper(name string) bool {
 	return slices.ContainsFunc(ss.trust.Authorities(), func(authority pki.Description) bool {
 		return authority.Class == "issuer" && string(authority.Name) == name
 	})

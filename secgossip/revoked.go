@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// IsClientRevoked reports whether the client of an event was revoked while the event waited for the observer. The
-// time of the event replaces a TokenBegin that a custom Verifier has omitted.
+// IsClientRevoked reports whether the client of an event was revoked while the event waited for the observer.
+// If a custom Verifier has not set TokenBegin, it uses the time of the event instead.
 func (v partVerifier) IsClientRevoked(e Event) bool {
 	begin := cmp.Or(e.TokenBegin, e.Issued.Add(-pki.Backdate))
 	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], e.TokenID, e.Issuer, begin)

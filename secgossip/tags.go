@@ -25,9 +25,8 @@ func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]s
 	return n.tags.Update(set, deleted)
 }
 
-// SetTags replaces the tags from Config.Tags and announces the result. Changes made by UpdateTags take
-// precedence. A member that misses the announcement learns the tags at its next sync. The error is ErrTags or
-// ErrClosed.
+// SetTags replaces the tags from Config.Tags and announces the result. Changes made by UpdateTags take precedence. A
+// member that misses the announcement learns the tags at its next sync. The error is ErrTags or ErrClosed.
 func (n *Node) SetTags(all map[string]string) error {
 	if n.isClosed() {
 		return ErrClosed

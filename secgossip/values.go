@@ -124,8 +124,7 @@ func (n *Node) SetValue(ctx context.Context, request []byte, client ed25519.Publ
 }
 
 // SetValueFor sets a value without a signed request, for a client that the caller has authenticated. It returns
-// ErrNotKeeper unless this node is a keeper, because a keeper does not rely on another node to authenticate a
-// client.
+// ErrNotKeeper unless this node is a keeper, because a keeper does not rely on another node to authenticate a client.
 func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcauth.ValueRequest) (ValueResult, error) {
 	if n.isClosed() {
 		return ValueResult{}, ErrClosed

@@ -14,8 +14,7 @@ type Verifier interface {
 	// VerifyEvent verifies one signed event at the given time. It must check the signature, token, grant,
 	// validity period and size limits.
 	VerifyEvent(raw []byte, now time.Time) (Event, error)
-	// VerifyQuery verifies one signed query in the same way. It sets all fields except Deadline, Respond and
-	// Decline.
+	// VerifyQuery verifies one signed query in the same way. It sets all fields except Deadline, Respond and Decline.
 	VerifyQuery(raw []byte, now time.Time) (Query, error)
 	// VerifyRemoval verifies one signed removal in the same way.
 	VerifyRemoval(raw []byte, now time.Time) (Removal, error)

@@ -26,9 +26,8 @@ const (
 
 // chooseAccount selects the user for the programs of an agent with these ids.
 //
-// An agent that is root never runs programs as root. Any other agent cannot change its user, so programs run
-// as the agent's user. Only Landlock then protects the agent's files, and Landlock does not restrict
-// chmod(2).
+// An agent that is root never runs programs as root. Any other agent cannot change its user, so programs run as the
+// agent's user. Only Landlock then protects the agent's files, and Landlock does not restrict chmod(2).
 func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	if euid != 0 && name == "" {
 		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil

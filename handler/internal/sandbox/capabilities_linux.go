@@ -9,8 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
-// These are the securebits of a thread, from linux/securebits.h. The next higher bit of each flag locks that
-// flag.
+// These are the securebits of a thread, from linux/securebits.h. The next higher bit of each flag locks that flag.
 const (
 	secureNoRoot        = 1 << 0 // uid 0 grants no capabilities
 	secureNoSetuidFixup = 1 << 2

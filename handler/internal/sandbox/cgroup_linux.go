@@ -17,8 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
-// cgroups is a cgroup v2 subtree that systemd has delegated to the agent. Each run gets its own group in the
-// subtree.
+// cgroups is a cgroup v2 subtree that systemd has delegated to the agent. Each run gets its own group in the subtree.
 type cgroups struct {
 	root  string
 	write func(group, file, value string) error

@@ -150,8 +150,7 @@ func (c *Confinement) checkScratchRoot() error {
 	return nil
 }
 
-// resolveScratchRoot returns path with symlinks resolved, or an error if the path is not a safe and writable
-// directory.
+// resolveScratchRoot returns path with symlinks resolved, or an error if the path is not a safe and writable directory.
 func resolveScratchRoot(path string, agentUID int) (string, error) {
 	found, err := openTrustedPath(path, agentUID)
 	if err != nil {

@@ -7,18 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// coverClosedFolders mounts an empty, read-only file system over each closed folder that contains a private path. A
-// folder is closed if the user of the run cannot enter it, like the home of an agent that is root. The function returns
-// the private paths that are not covered.
+// coverClosedFolders hides private paths by mounting an empty, read-only file system over their parent
+// folders. It covers only closed folders, which the user of the run cannot enter, such as the home of an
+// agent that is root. It returns the private paths that are not covered.
 //
-// Landlock excludes a path only by one rule for each neighbour of the path and of the folders above it. A home in /etc
-// needs hundreds of rules. A covered path needs none, and stays hidden if its folder is renamed or gets another mode.
+// To exclude a path, Landlock needs one rule for each sibling of the path and of its parents. A home in /etc needs
+// hundreds of rules. A covered path needs none, and stays hidden if its folder is renamed or gets another mode.
 //
-// The caller needs CAP_SYS_ADMIN in a mount namespace of its own.
+// The caller needs CAP_SYS_ADMIN in its own mount namespace.
 func coverClosedFolders(spec *spec) (uncovered []string) {
 	if spec.Landlock == 0 || !spec.hasPIDNamespace() {
-		// Without Landlock, the tree hides private paths. Without its own /proc, a run sees the roots of other
-		// processes.
+		// Without Landlock, mountTree hides the private paths. Without a PID namespace, a run could bypass a
+		// cover through /proc/PID/root.
 		return spec.PrivatePaths
 	}
 	var covers []string
@@ -38,8 +38,8 @@ func coverClosedFolders(spec *spec) (uncovered []string) {
 	return uncovered
 }
 
-// closedFolderAbove returns the first folder on the way to path that this user cannot enter, or an empty string. The
-// user cannot name a later folder as a mount point. The result is never path itself, because commands replace private
+// closedFolderAbove returns the topmost parent of path that this user cannot enter, or "". The user cannot
+// reach a deeper folder to mount on it. The result is never path itself, because commands replace private
 // folders while handlers run, and a replacement would have no cover.
 func closedFolderAbove(path string) string {
 	folder := ""

@@ -9,9 +9,9 @@ import (
 // errEncoding is returned if bytes are not the encoding of a value of the expected type.
 var errEncoding = errors.New("malformed message")
 
-// encodeValue returns the bytes of a spec or an exitReport. Both ends of the exchange are of the same build, so the
-// format has no field names. Numbers and lengths are varints. Package json would add a twentieth to the cost of a run,
-// because each new process must analyze the types first.
+// encodeValue encodes a spec or an exitReport. The agent and the shim are from the same build, so the format
+// has no field names. Numbers and lengths are varints. Package json would make each run 5 % slower, because
+// each new process must analyze the types first.
 func encodeValue(value any) []byte { return appendValue(nil, reflect.ValueOf(value)) }
 
 func appendValue(data []byte, v reflect.Value) []byte {

@@ -98,9 +98,9 @@ func isInherited(fd int) bool {
 	return err == nil && flags&unix.FD_CLOEXEC == 0
 }
 
-// resetSignals restores the default action of every signal, so that the kernel drops all signals to process
-// 1. With the Go runtime's handlers, a SIGTERM would end this process and the run. resetSignals bypasses the
-// runtime, which would set the signals to "ignore", and the program would inherit that.
+// resetSignals restores the default action of every signal, so that the kernel drops all signals to the init
+// process. With the Go runtime's handlers, a SIGTERM would end this process and the run. resetSignals
+// bypasses the runtime, which would set the signals to "ignore", and the program would inherit that.
 func resetSignals() error {
 	var byDefault [64]byte // an all-zero struct sigaction means SIG_DFL
 	for number := uintptr(1); number <= 64; number++ {

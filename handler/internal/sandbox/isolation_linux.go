@@ -105,8 +105,7 @@ func kernelCountsPerNamespace() bool {
 	return err == nil && (major > 5 || major == 5 && minor >= 14)
 }
 
-// confinesSignals reports whether runs are unable to signal outside processes and to reach their abstract
-// sockets.
+// confinesSignals reports whether runs are unable to signal outside processes and to reach their abstract sockets.
 func (c *Confinement) confinesSignals() bool {
 	return c.landlock >= confine.SignalABI || c.hasPIDNamespace() && !c.permissions.Network
 }

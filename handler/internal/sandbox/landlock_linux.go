@@ -67,8 +67,7 @@ func rulesForWritablePaths(spec *spec) (rules []landlock.Rule, opened []int, err
 	return rules, opened, nil
 }
 
-// directoryRule allows reading and writing in a directory. From ABI 2 on, it also allows moves between
-// subdirectories.
+// directoryRule allows reading and writing in a directory. From ABI 2 on, it also allows moves between subdirectories.
 func directoryRule(path string, abi int) landlock.Rule {
 	rule := landlock.RWDirs(path)
 	if abi >= 2 {

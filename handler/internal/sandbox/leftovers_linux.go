@@ -22,8 +22,7 @@ const (
 	maxLeftoverNameLength = 48
 )
 
-// awaitChildren waits up to limit until this process has no children. It reports whether any children
-// remain.
+// awaitChildren waits up to limit until this process has no children. It reports whether any children remain.
 func awaitChildren(limit time.Duration) (left bool) {
 	for end := time.Now().Add(limit); ; {
 		reaped, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)

@@ -62,9 +62,8 @@ func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 // afterwards. The Go runtime maps memory and starts threads at any time, and inherited descriptors count
 // until the exec.
 //
-// The address space (RLIMIT_AS) is not limited, because Node.js reserves 11 GiB and .NET 256 GiB that they
-// never use. The process limit is set only if the kernel counts this run's processes separately, see
-// countsOwnProcesses.
+// The address space (RLIMIT_AS) is not limited, because Node.js reserves 11 GiB and .NET 256 GiB that they never use.
+// The process limit is set only if the kernel counts this run's processes separately, see countsOwnProcesses.
 func setLastLimits(spec *spec) error {
 	if err := lowerLimit(unix.RLIMIT_NOFILE, spec.Permissions.OpenFiles); err != nil {
 		return fmt.Errorf("limit on open files: %w", err)
@@ -95,8 +94,7 @@ func setLastLimits(spec *spec) error {
 // maps two new steps and leaves 3 MiB free. The pages are never touched and use no physical memory.
 func growHeap() { runtime.KeepAlive(make([]byte, 5<<20)) }
 
-// lowerLimit sets the soft and the hard limit of a resource to limit, or to the current hard limit if that is
-// lower.
+// lowerLimit sets the soft and the hard limit of a resource to limit, or to the current hard limit if that is lower.
 func lowerLimit(resource int, limit uint64) error {
 	var rlimit unix.Rlimit
 	if err := unix.Getrlimit(resource, &rlimit); err != nil {

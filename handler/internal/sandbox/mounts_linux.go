@@ -29,8 +29,7 @@ type mountTree struct {
 // devices lists the entries of /dev that programs expect.
 var devices = []string{"null", "zero", "full", "random", "urandom"}
 
-// newMountTree builds the read-only part of the tree. It uses the working directory as a temporary mount
-// point.
+// newMountTree builds the read-only part of the tree. It uses the working directory as a temporary mount point.
 func newMountTree(spec *spec) (*mountTree, error) {
 	t := &mountTree{base: spec.Work, Tree: confine.Tree(filepath.Join(spec.Work, "root"))}
 	options := fmt.Sprintf("mode=0700,uid=%d,gid=%d", os.Getuid(), os.Getgid())
@@ -117,8 +116,7 @@ func (t *mountTree) placeDevices() error {
 	return errors.Join(problems...)
 }
 
-// lockTree makes the tree read-only and the covers unreadable. The first cover is /dev, which stays
-// readable.
+// lockTree makes the tree read-only and the covers unreadable. The first cover is /dev, which stays readable.
 func (t *mountTree) lockTree(policy confine.Policy) error {
 	for _, path := range t.covers[1:] {
 		mode := fs.FileMode(0o111) // searchable, because the scratch directory may be inside

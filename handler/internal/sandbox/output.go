@@ -6,9 +6,8 @@ import (
 	"sync"
 )
 
-// KeptOutputSize is the number of bytes that are kept from each end of a stream. The beginning shows the
-// program's intent, and the end shows its result. A history of 64 results with two streams each needs up to 8
-// MiB.
+// KeptOutputSize is the number of bytes that are kept from each end of a stream. A history of 64 results with
+// two streams each needs up to 8 MiB.
 const KeptOutputSize = 32 << 10
 
 // Output holds the text that a program wrote to one stream.
@@ -68,7 +67,7 @@ func (c *outputCollector) collectOutput() Output {
 	defer c.mu.Unlock()
 	return Output{
 		Head:    c.head,
-		Tail:    slices.Clone(c.tail), // Write moves these bytes
+		Tail:    slices.Clone(c.tail), // copied, because Write changes c.tail in place
 		Omitted: c.total - int64(len(c.head)) - int64(len(c.tail)),
 	}
 }

@@ -43,8 +43,7 @@ var mountFullProc = sync.OnceValue(func() error {
 })
 
 // mountWouldPropagate reports whether a new mount at path would propagate to other mount namespaces. mounts is the
-// content of /proc/self/mountinfo. The mounts of a systemd service only receive changes from the host
-// (master).
+// content of /proc/self/mountinfo. The mounts of a systemd service only receive changes from the host (master).
 func mountWouldPropagate(mounts, path string) (shared bool) {
 	longest := ""
 	for line := range strings.Lines(mounts) {

@@ -47,8 +47,7 @@ func (r *socketRefuser) stopRefusing() bool {
 	return <-r.hasRefused
 }
 
-// These are the sizes of struct seccomp_notif, with space for future fields, and of struct
-// seccomp_notif_resp.
+// These are the sizes of struct seccomp_notif, with space for future fields, and of struct seccomp_notif_resp.
 const (
 	notifSize = 256
 	respSize  = 24

@@ -43,7 +43,7 @@ func (c *Confinement) Run(ctx context.Context, run Run) Result {
 func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, change func(*shim) error) Result {
 	s, err := c.prepareShim(c.scratchRoot, p, run)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		// A release may have filled the disk, and its rollback must still run.
+		// Use memory if the disk is full, because a rollback must still run.
 		if root, rootErr := resolveScratchRoot(memoryScratchRoot, c.agentUID); rootErr == nil {
 			s, err = c.prepareShim(root, p, run)
 		}
@@ -115,7 +115,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 				return Result{ExitCode: -1, Err: err}
 			}
 		}
-		_, sendErr = pipes.control.agentEnd.Write([]byte{0}) // for awaitStart
+		_, sendErr = pipes.control.agentEnd.Write([]byte{0}) // ends awaitStart in the shim
 		hasBegun.Store(sendErr == nil)
 	}
 
@@ -185,9 +185,8 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	return result
 }
 
-// readReport reads the status of the shim. If the first message equals first, it returns only that message.
-// Otherwise it reads until the control socket closes, which happens when the shim executes the program or
-// exits.
+// readReport reads the status of the shim. If the first message equals first, it returns only that message. Otherwise
+// it reads until the control socket closes, which happens when the shim executes the program or exits.
 func (s *shim) readReport(first string) (string, error) {
 	control := s.pipes.control.agentEnd
 	status := make([]byte, maxStatusSize)

@@ -1,9 +1,8 @@
 // Package sandbox runs an operator's program with restricted privileges, files, system calls and resources.
 // It works only on Linux. Elsewhere New returns ErrUnsupported.
 //
-// The main type is Confinement. New checks a program and its paths, SelfTest finds out which layers of
-// protection this host enforces, and Run runs the program once. Events and queues are the concern of package
-// handler.
+// The main type is Confinement. New checks a program and its paths, SelfTest finds out which layers of protection this
+// host enforces, and Run runs the program once. Events and queues are the concern of package handler.
 //
 // A process can only confine itself. Each run therefore starts a helper process, the shim, which confines
 // itself step by step and then executes the program. Main is the entry point of the shim.

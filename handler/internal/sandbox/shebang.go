@@ -70,8 +70,7 @@ func parseShebang(start []byte) (*shebang, error) {
 	return s, nil
 }
 
-// arguments returns the arguments with which the kernel would start the interpreter of
-// script.
+// arguments returns the arguments with which the kernel would start the interpreter of script.
 func (s *shebang) arguments(script string) []string {
 	if s.argument == "" {
 		return []string{s.interpreter, script}

@@ -26,8 +26,8 @@ func (s *shim) terminate(exited <-chan struct{}) {
 	}
 }
 
-// isTerminating reports whether the agent has called terminate. Process 1 of a run calls it, because that process
-// receives no signals.
+// isTerminating reports whether the agent has called terminate. It checks the control socket, because process
+// 1 of a run receives no signals.
 func isTerminating() bool {
 	n, _, err := unix.Recvfrom(controlFD, make([]byte, 1), unix.MSG_DONTWAIT)
 	return err == nil && n == 1
@@ -60,7 +60,7 @@ func processesOfRun(leader int, all []process) (run []process) {
 
 // signal sends a signal to p, unless another process has reused its pid.
 func (p process) signal(signal syscall.Signal) {
-	handle, err := os.FindProcess(p.pid) // opens a pidfd, which stays with its process
+	handle, err := os.FindProcess(p.pid) // opens a pidfd, which is safe against pid reuse
 	if err != nil {
 		return
 	}

@@ -23,8 +23,8 @@ type pathHandle struct {
 // maxLinks is the maximum number of symlinks in a path, as in the kernel (MAXSYMLINKS).
 const maxLinks = 40
 
-// openTrustedPath opens path one component at a time. Each component must belong to root or the agent, and must not be
-// writable by other users. walk resolves symlinks itself, so that it also checks their owners.
+// openTrustedPath opens path one component at a time. Each component must belong to root or the agent, and
+// must not be writable by other users. It resolves symlinks itself, so that it also checks their owners.
 //
 // Threat L06: after this check, only root and the agent's user can make path refer to another file.
 // World-writable directories with the sticky bit, such as /tmp, are accepted. Only the owner of an entry can

@@ -17,8 +17,7 @@ import (
 	"time"
 )
 
-// User looks up a user by name or uid. If there is no such user, it returns an error for which IsUnknown is
-// true.
+// User looks up a user by name or uid. If there is no such user, it returns an error for which IsUnknown is true.
 func User(name string) (*user.User, error) { return getent.lookUpUser(name) }
 
 // Group looks up a group by name or gid. If there is no such group, it returns an error for which IsUnknown
@@ -28,8 +27,7 @@ func Group(name string) (*user.Group, error) { return getent.lookUpGroup(name) }
 // GroupIDs returns the sorted ids of all groups of a user, including the primary group.
 func GroupIDs(u *user.User) ([]int, error) { return getent.groupIDs(u) }
 
-// IsUnknown reports whether err means that the user or group does not exist, or that the account file is
-// missing.
+// IsUnknown reports whether err means that the user or group does not exist, or that the account file is missing.
 func IsUnknown(err error) bool {
 	_, noUser := errors.AsType[user.UnknownUserError](err)
 	_, noUserID := errors.AsType[user.UnknownUserIdError](err)

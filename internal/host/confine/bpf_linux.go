@@ -43,8 +43,7 @@ func (f *filter) refuseFlags(flags uint32) {
 	f.allowCall()
 }
 
-// allowOnly allows a call whose first argument is one of these values, and refuses it
-// otherwise.
+// allowOnly allows a call whose first argument is one of these values, and refuses it otherwise.
 func (f *filter) allowOnly(values ...uint32) {
 	f.loadField(dataArgument)
 	for _, value := range values {

@@ -29,7 +29,7 @@ func isLandlockRefused() bool {
 	if IsCallRefused(unix.SYS_LANDLOCK_CREATE_RULESET) || IsCallRefused(unix.SYS_LANDLOCK_ADD_RULE) {
 		return true
 	}
-	// The kernel itself refuses the last call to a thread that has neither no_new_privs nor CAP_SYS_ADMIN.
+	// Without no_new_privs or CAP_SYS_ADMIN, landlock_restrict_self(2) always fails and so reveals no filter.
 	noNewPrivs, _ := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0)
 	capabilities, _ := Capabilities()
 	canRestrict := noNewPrivs == 1 || capabilities[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ListProcFolder returns the names in a folder of /proc. It avoids package os, whose buffers and poller cost a new
-// process more than the reading.
+// ListProcFolder returns the names in a folder of /proc. It avoids package os, because setting up its buffers
+// and poller takes a new process longer than the read itself.
 func ListProcFolder(path string) ([]string, error) {
 	entries, err := readAll(path, unix.Getdents, nil)
 	_, _, names := unix.ParseDirent(entries, -1, nil)

@@ -65,8 +65,7 @@ func (p Policy) buildFilter(hasListener bool) filter {
 		denied = append(denied, programCalls...)
 	}
 	var f filter
-	// Check the architecture first, because a program can switch to another architecture with different call
-	// numbers.
+	// Check the architecture first, because a program can switch to another architecture with different call numbers.
 	f.loadField(dataArch)
 	f.addWhen(unix.BPF_JEQ, nativeArch, func() {
 		f.loadField(dataNumber)

@@ -10,7 +10,7 @@ import (
 // MakePrivateFolder creates a folder that only the current user can use.
 func MakePrivateFolder(path string) error { return os.Mkdir(path, 0o700) }
 
-// SuggestPrivateFix returns "", because the mode of a file decides on access on this platform.
+// SuggestPrivateFix returns "", because this platform controls access with file modes.
 func SuggestPrivateFix(*os.File) (string, error) { return "", nil }
 
 // createExclusive creates a file for writing, and fails if path exists.

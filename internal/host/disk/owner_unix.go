@@ -21,8 +21,8 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 	return int(stat.Uid), int(stat.Gid), true
 }
 
-// WithFixForRoot returns err with a fix for root, about a file that belongs to another user. If that user also owns the
-// folder, the fix names the condition for chown, because that user's agent or client would lose access.
+// WithFixForRoot adds a fix to err for the case that root finds a file of another user. If that user also
+// owns the folder, the fix suggests sudo -u first, because chown would lock out that user's agent or client.
 func WithFixForRoot(err error, path string, owner int) error {
 	if info, statErr := os.Stat(filepath.Dir(path)); statErr == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {

@@ -29,9 +29,8 @@ const (
 	ListName     = "transaction" // file name of the list of changes
 	StagedSuffix = ".staged"     // suffix of files with new content
 
-	// writerTimeout is how long a transaction waits for another transaction in the same folder. readerTimeout
-	// is how long Locate waits for a transaction that is moving files. Transactions normally take a few
-	// milliseconds.
+	// writerTimeout is how long a transaction waits for another transaction in the same folder. readerTimeout is how
+	// long Locate waits for a transaction that is moving files. Transactions normally take a few milliseconds.
 	writerTimeout = 3 * time.Second
 	readerTimeout = time.Second
 
@@ -279,8 +278,7 @@ func (t *transaction) stageFile(f File) error {
 	})
 }
 
-// finishTransaction completes a committed transaction or rolls back an uncommitted one. Then it removes the
-// list.
+// finishTransaction completes a committed transaction or rolls back an uncommitted one. Then it removes the list.
 func (t *transaction) finishTransaction() error {
 	defer t.list.Close()
 	complete, err := t.isComplete()
@@ -375,8 +373,7 @@ func (t *transaction) isInPlace(e entry) (bool, error) {
 	return (sum == e.Sum) != e.IsRemoved, err
 }
 
-// syncFolders syncs the folders of all changed files, and the transaction's folder, which may have a new
-// subfolder.
+// syncFolders syncs the folders of all changed files, and the transaction's folder, which may have a new subfolder.
 func (t *transaction) syncFolders() error {
 	folders := []string{t.folder}
 	for _, e := range t.entries {

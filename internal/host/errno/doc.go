@@ -1,3 +1,3 @@
-// Package errno names the errors of sockets for all systems. Package syscall has constants such as ECONNREFUSED for
-// Windows too, but Windows never returns them.
+// Package errno defines portable socket errors. Package syscall also has constants such as ECONNREFUSED for
+// Windows, but Windows never returns them.
 package errno

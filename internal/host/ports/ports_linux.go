@@ -13,8 +13,7 @@ import (
 	"strings"
 )
 
-// Program returns the name and ID of the process that listens on address, or "" if it is unknown. See
-// Listener.
+// Program returns the name and ID of the process that listens on address, or "" if it is unknown. See Listener.
 func Program(address string) string {
 	if pid := Listener(address); pid != "" {
 		return Process(pid)

@@ -31,9 +31,8 @@ func ListenPacket(addr netip.AddrPort) (*PacketConn, error) {
 	return c, nil
 }
 
-// ReadWithLocal reads a datagram, and returns its sender and the local address that received it. local is the
-// zero address if the socket is bound to one address, or if the system does not report it. Calls must not run
-// concurrently.
+// ReadWithLocal reads a datagram, and returns its sender and the local address that received it. local is the zero
+// address if the socket is bound to one address, or if the system does not report it. Calls must not run concurrently.
 func (c *PacketConn) ReadWithLocal(b []byte) (n int, from netip.AddrPort, local netip.Addr, err error) {
 	n, size, _, from, err := c.ReadMsgUDPAddrPort(b, c.control[:])
 	if err != nil {

@@ -13,8 +13,7 @@ import (
 	"unicode"
 )
 
-// Manager is a connection to the service manager that started this process. The methods of a nil Manager do
-// nothing.
+// Manager is a connection to the service manager that started this process. The methods of a nil Manager do nothing.
 type Manager struct {
 	conn net.Conn
 
@@ -121,8 +120,7 @@ func (m *Manager) NotifyAlive() {
 	}
 }
 
-// sendStates sends states and the status line. Unless always is true, it sends nothing if the status is
-// unchanged.
+// sendStates sends states and the status line. Unless always is true, it sends nothing if the status is unchanged.
 func (m *Manager) sendStates(status string, always bool, states ...string) {
 	if m == nil {
 		return

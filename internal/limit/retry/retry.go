@@ -1,6 +1,5 @@
-// Package retry helps to repeat failed operations. [Timer] provides exponential backoff with jitter for a
-// select loop, [Sleep] is a cancelable pause, and [Reminder] rate-limits the log messages about a lasting
-// failure.
+// Package retry helps to repeat failed operations. [Timer] provides exponential backoff with jitter for a select loop,
+// [Sleep] is a cancelable pause, and [Reminder] rate-limits the log messages about a lasting failure.
 package retry
 
 import (

@@ -57,8 +57,7 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// A linear scan is fine. 256 entries take less than a microsecond, much less than accepting the
-	// connection.
+	// A linear scan is fine. 256 entries take less than a microsecond, much less than accepting the connection.
 	same, unknown := 0, 0
 	for _, h := range p.conns {
 		if h.source == source {

@@ -2,8 +2,7 @@ package slots
 
 // FairQueue is a bounded FIFO queue for items from several untrusted senders.
 //
-// Threat C10: one sender can fill at most three quarters of the queue, so that room remains for other
-// senders.
+// Threat C10: one sender can fill at most three quarters of the queue, so that room remains for other senders.
 type FairQueue[K comparable, V any] struct {
 	senders *Quota[K]
 	items   chan Item[K, V]

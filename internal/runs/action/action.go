@@ -60,15 +60,15 @@ func NotCompleted(why string) Outcome {
 	return Outcome{ExitCode: -1, Problem: why[:min(len(why), maxProblem)]}
 }
 
-// ErrForbidden is the reason of an Outcome that is forbidden.
+// ErrForbidden is the error for an Outcome with Forbidden set.
 var ErrForbidden = problem.WithFix(errors.New("its handler may not ask for it"),
 	problem.Do("add it to actions in the handler's settings"))
 
 // ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")
 
-// ErrCancelled is the cause with which a caller cancels the context of Action.Run to end the command. Any other cause
-// leaves a command that systemd runs.
+// ErrCancelled is the context cause that makes Action.Run end the command. After any other cause, a command
+// that runs as a systemd service continues.
 var ErrCancelled = errors.New("killed: a later value or event has replaced its run")
 
 func parseOutcome(packet []byte) (o Outcome, err error) {

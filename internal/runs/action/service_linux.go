@@ -17,18 +17,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An agent under systemd passes the restrictions of its unit on to its children. With the shipped unit, an
-// action could not install a package or change the firewall. It would also die when it restarts the agent.
-// systemd therefore runs each action as a separate service, which has full root privileges and survives the
-// agent.
+// An agent under systemd passes the restrictions of its unit on to its children. With the shipped unit, an action could
+// not install a package or change the firewall. It would also die when it restarts the agent. systemd therefore runs
+// each action as a separate service, which has full root privileges and survives the agent.
 //
 // That service runs this program. It reads an order from a memory file and writes a report to a pipe. It
 // opens both through the agent's /proc/PID/fd, so neither appears on disk or in process arguments. After the
 // agent has closed them, the action can no longer start.
 
-// serviceArgument is the first argument that makes this program run an action. An upgrade may replace the
-// program while an older agent runs, so this argument and the formats of order and report must stay
-// compatible.
+// serviceArgument is the first argument that makes this program run an action. An upgrade may replace the program while
+// an older agent runs, so this argument and the formats of order and report must stay compatible.
 const serviceArgument = "secgossip-run-action"
 
 // serviceOrder is the command that the agent asks the service to run, with its time limit.
@@ -41,8 +39,9 @@ type serviceOrder struct {
 	CancelFD int `json:",omitempty"`
 }
 
-// orderIDVariable is the environment variable that ties a service to its order. The agent reuses descriptor numbers,
-// so a service that starts late may find the order of a later action. Earlier releases would refuse another argument.
+// orderIDVariable is the environment variable that holds the id of a service's order. The agent reuses
+// descriptor numbers, so a service that starts late could otherwise run the order of a later action. The id
+// is not an argument, because earlier releases refuse additional arguments.
 const orderIDVariable = "SECGOSSIP_ORDER_ID"
 
 // serviceReport is the service's reply to an order.
@@ -213,7 +212,7 @@ func runService(agent, orders, reports string) error {
 	if cancels := openCancelPipe(agent, o.CancelFD, in(orders), from); cancels != nil {
 		defer cancels.Close()
 		go func() {
-			if n, _ := cancels.Read(make([]byte, 1)); n == 1 { // the end of the agent cancels nothing
+			if n, _ := cancels.Read(make([]byte, 1)); n == 1 { // a byte cancels the command, but EOF does not
 				cancel(ErrCancelled)
 			}
 		}()
@@ -232,8 +231,9 @@ func runService(agent, orders, reports string) error {
 	return err
 }
 
-// openCancelPipe opens the agent's descriptor fd. It returns nil if the order has no pipe, or if the agent has closed
-// the order meanwhile. The agent may then have reused the number.
+// openCancelPipe opens the pipe through which the agent cancels the action. fd is serviceOrder.CancelFD. It
+// returns nil if the order has no pipe. It also returns nil if the agent has already closed the order,
+// because fd may then refer to another file.
 func openCancelPipe(agent string, fd int, orderPath string, order *os.File) *os.File {
 	if fd == 0 {
 		return nil

@@ -38,7 +38,7 @@ const (
 func Open(folder string, answer func(ctx context.Context, name string) Outcome) (*Socket, error) {
 	listener, handle, err := listenInFolder(folder)
 	if (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) && os.Geteuid() == 0 {
-		// A rollback must work on a full disk. No handler can enter a folder of root in this sticky folder.
+		// A rollback must work on a full disk. /dev/shm is sticky, so no handler can replace root's folder there.
 		listener, handle, err = listenInFolder("/dev/shm")
 	}
 	if err != nil {
@@ -111,8 +111,7 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 	return listener, handle, nil
 }
 
-// descriptorPath returns the /proc path of a process's descriptor. The path works even if the file is
-// unlinked.
+// descriptorPath returns the /proc path of a process's descriptor. The path works even if the file is unlinked.
 func descriptorPath(pid string, fd int) string { return fmt.Sprintf("/proc/%s/fd/%d", pid, fd) }
 
 func acceptRequest(listener *os.File) (*os.File, error) {

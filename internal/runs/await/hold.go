@@ -1,9 +1,8 @@
-// Package await lets a client wait for the handlers of many hosts. The cost of a wait follows the changes of state,
-// not the time.
+// Package await lets a client wait for the handlers of many hosts without polling.
 //
-// The client sends a held query, which is a built-in query with the timeout outcome.HoldTimeout. Each host answers when
-// its handlers have ended ([Holder]). The client asks again only if a host was silent, has restarted, or cannot hold
-// its answer ([Wait]). Section 5.6 of docs/delivery.md is the specification.
+// The client sends a held query, which is a built-in query with the timeout outcome.HoldTimeout. Each host holds
+// (delays) its answer until its handlers have ended ([Holder]). The client asks again only if a host was silent, has
+// restarted, or cannot hold its answer ([Wait]). Section 5.6 of docs/delivery.md is the specification.
 package await
 
 import (
@@ -24,11 +23,11 @@ const (
 	// reportDelay is the time after which a host reports that it holds an answer. A quick handler needs no report.
 	reportDelay = 200 * time.Millisecond
 
-	// recheckInterval limits the delay for a change without a call of Notify. The check is local to the host.
+	// recheckInterval is how often Hold checks the state without a call of Notify.
 	recheckInterval = time.Second
 )
 
-// Holder delays the answers of a host until its handlers have ended.
+// Holder delays a host's answers to held queries until its handlers have ended.
 type Holder struct {
 	clients *slots.Quota[[32]byte]
 
@@ -60,8 +59,9 @@ func (h *Holder) nextChange() <-chan struct{} {
 	return h.changed
 }
 
-// Hold waits until state returns reply.Answer, and reports whether the caller must send the answer. It returns false if
-// ctx ends first. Meanwhile, state returns reply.Busy or reply.Running, and Hold passes each of them to report once.
+// Hold waits until state returns reply.Answer, and then returns true. It returns true at once if too many
+// answers are held, and false if ctx ends first. After reportDelay, it passes each other state (reply.Busy or
+// reply.Running) to report once.
 func (h *Holder) Hold(ctx context.Context, client [32]byte, state func() reply.Kind, report func(reply.Kind)) bool {
 	// Threat C10: one client cannot use all slots.
 	if !h.clients.Take(client) {

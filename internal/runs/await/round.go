@@ -16,7 +16,7 @@ import (
 // query was lost, or the host is down.
 const silenceLimit = 3 * time.Second
 
-// round is an open query of a wait.
+// round is one query to a set of hosts whose answers are outstanding.
 type round struct {
 	Question
 	cancel context.CancelFunc
@@ -40,7 +40,7 @@ func (w *wait) host(name string) *host {
 	return w.hosts[name]
 }
 
-// isDue reports whether a pending host needs a query. An absent host needs none, if the agent will report its return.
+// isDue reports whether a pending host needs a query. An absent host needs none if the agent reports member changes.
 func (w *wait) isDue(name string) bool {
 	isAbsent := w.canHold && w.liveMembers != nil && !w.liveMembers[name]
 	return w.host(name).round == nil && !isAbsent
@@ -50,8 +50,9 @@ func (w *wait) needsRound(pending []string) bool {
 	return !w.hasStarted && len(w.rounds) == 0 || slices.ContainsFunc(pending, w.isDue)
 }
 
-// askAgain sends a held query to the due hosts that can hold their answers, and a plain query to the other due hosts.
-func (w *wait) askAgain(ctx context.Context) error {
+// queryDueHosts sends a held query to the due hosts that can hold their answers, and a plain query to the other due
+// hosts.
+func (w *wait) queryDueHosts(ctx context.Context) error {
 	if err := w.tracker.PrepareRound(ctx); err != nil {
 		return err
 	}
@@ -81,10 +82,10 @@ func (w *wait) startRound(ctx context.Context, q Question) {
 	w.rounds[r] = true
 	w.assignHosts(r, q.Nodes)
 	if !w.canHold {
-		r.Nodes = nil // the targets of a query to all hosts replace the stream of changes
+		r.Nodes = nil // ask all hosts, because the list of targets then shows which members are alive
 	}
 	post := func(notice func() error) {
-		w.post(roundCtx, func() error {
+		w.runInLoop(roundCtx, func() error {
 			if !w.rounds[r] {
 				return nil
 			}
@@ -108,7 +109,7 @@ func (w *wait) startRound(ctx context.Context, q Question) {
 	}
 }
 
-// assignHosts makes r the query of the hosts that have none.
+// assignHosts adds the named hosts to r, except hosts that are already in a round.
 func (w *wait) assignHosts(r *round, names []string) {
 	for _, name := range names {
 		if h := w.host(name); h.round == nil {
@@ -128,7 +129,7 @@ func (w *wait) noteStart(ctx context.Context, r *round, targets []string, canHol
 		}
 	}
 	if r.IsHeld && !canHold {
-		// The agent forwards the answers, but no report of a held answer. The polls show which hosts are running.
+		// This agent does not forward the reports of held answers, so only polling shows which hosts are running.
 		w.canHold = false
 		w.detachHosts(r)
 	}
@@ -164,7 +165,7 @@ func (w *wait) noteEnd(ctx context.Context, r *round, err error) error {
 	return err
 }
 
-// releaseSilentHosts gives up the answers of the hosts of r that have not reported a held answer.
+// releaseSilentHosts stops waiting for the hosts of r that have not reported a held answer.
 func (w *wait) releaseSilentHosts(ctx context.Context, r *round) {
 	for _, name := range slices.Sorted(maps.Keys(r.hosts)) {
 		if h := w.host(name); !h.isHolding {
@@ -175,8 +176,9 @@ func (w *wait) releaseSilentHosts(ctx context.Context, r *round) {
 	}
 }
 
-// stopHolding changes the wait to polling after the failure of a held query or of the stream of changes. The agent may
-// have reached a limit, or the client's token may leave no room in the query. A poll reports a lasting error.
+// stopHolding switches to polling after a held query or the stream of changes has failed. The agent may have
+// reached a limit, or the client's token may be too large for the query. It returns only io.EOF, because the
+// next poll finds any other lasting error.
 func (w *wait) stopHolding(err error) error {
 	if errors.Is(err, io.EOF) {
 		return err
@@ -190,7 +192,7 @@ func (w *wait) stopHolding(err error) error {
 	return nil
 }
 
-// resetHost forgets all facts about the queries to a host.
+// resetHost discards the query state of a host.
 func (w *wait) resetHost(name string) {
 	w.releaseHost(name)
 	delete(w.hosts, name)
@@ -207,7 +209,7 @@ func (w *wait) releaseHost(name string) {
 	}
 }
 
-// detachHosts makes the hosts of r due again.
+// detachHosts removes all hosts from r, so that they are asked again.
 func (w *wait) detachHosts(r *round) {
 	for name := range r.hosts {
 		h := w.host(name)

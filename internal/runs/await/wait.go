@@ -12,8 +12,8 @@ const (
 	// pollInterval is the pause before hosts are asked again.
 	pollInterval = 200 * time.Millisecond
 
-	// followDelay is the time after which a wait follows the changes of members. A quick wait needs no such stream. The
-	// delay is shorter than reportDelay, so that the stream covers each host that has reported a held answer.
+	// followDelay is the delay before Wait subscribes to member changes, so that a short wait needs no stream. It is
+	// shorter than reportDelay, so that the stream is open before any host reports a held answer.
 	followDelay = reportDelay / 2
 )
 
@@ -59,7 +59,7 @@ type Tracker interface {
 	PrepareRound(context.Context) error
 }
 
-// wait holds the state of one call of Wait. Other goroutines change it only through notices.
+// wait holds the state of one call of Wait. Other goroutines change the state only by sending functions to notices.
 type wait struct {
 	agent   Agent
 	tracker Tracker
@@ -96,7 +96,7 @@ func Wait(ctx context.Context, agent Agent, tracker Tracker, deadline time.Time)
 		case notice := <-w.notices:
 			err = notice()
 		case <-nextRound:
-			nextRound, err = nil, w.askAgain(ctx)
+			nextRound, err = nil, w.queryDueHosts(ctx)
 		case <-due:
 			w.followChanges(ctx)
 		case <-end:
@@ -141,8 +141,8 @@ func newWait(agent Agent, tracker Tracker) *wait {
 	}
 }
 
-// post runs notice on the goroutine of the wait, unless ctx ends first.
-func (w *wait) post(ctx context.Context, notice func() error) {
+// runInLoop passes notice to the goroutine that called Wait or Poll, unless ctx ends first.
+func (w *wait) runInLoop(ctx context.Context, notice func() error) {
 	select {
 	case w.notices <- notice:
 	case <-ctx.Done():
@@ -158,9 +158,9 @@ func (w *wait) followChanges(ctx context.Context) {
 			if isFirst {
 				isFirst, notice = false, func() error { return w.noteLiveMembers(ctx, c.Started) }
 			}
-			w.post(ctx, notice)
+			w.runInLoop(ctx, notice)
 		})
-		w.post(ctx, func() error { return w.stopHolding(err) })
+		w.runInLoop(ctx, func() error { return w.stopHolding(err) })
 	})
 }
 
@@ -185,7 +185,7 @@ func (w *wait) noteLiveMembers(ctx context.Context, names []string) error {
 	return w.noteChange(ctx, c)
 }
 
-// noteChange forgets the queries to changed members, because a restart loses a held answer.
+// noteChange resets the query state of changed members, because a host loses its held answers when it restarts.
 func (w *wait) noteChange(ctx context.Context, c Change) error {
 	for _, name := range c.Started {
 		w.liveMembers[name] = true

@@ -55,8 +55,8 @@ type entry struct {
 	isInRing bool // the event is in finishedRing
 }
 
-// StorageID returns the id that asks whether a host keeps its outcomes across restarts. Such a host answers with one
-// run. Earlier versions answer with zeros.
+// StorageID returns a reserved event id with which a client asks whether a host keeps its outcomes across
+// restarts. Such a host answers with a run count of 1. Earlier versions answer with zeros.
 func StorageID() ID { return ID([]byte("outcomes stored?")) }
 
 // Lookup returns the outcome of an event. The outcome is zero if no handler of this host matched the event,

@@ -31,8 +31,8 @@ const (
 	MaxText = 512
 )
 
-// Value identifies one version of a named value, without its text, and the program that runs for it. A run of
-// one program completes nothing for another program.
+// Value identifies one version of a named value and the handler program that runs for it. It does not hold
+// the text. If the program changes, the value counts as not completed.
 type Value struct {
 	Name   string
 	ID     string

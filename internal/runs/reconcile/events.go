@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// One handler usually serves the events and the value of a name. An event whose payload could be the text of a value
-// takes the place of all earlier values on its host. So no retry of a value undoes a rollback by event, and a host
-// does not run twice for a rollout, which fires events and then stores a value with an earlier number.
+// One handler usually serves both the events and the value of a name. On each host, a completed event
+// overrides all earlier values if its payload is a valid value text. The retry of a value therefore cannot
+// undo a rollback that an event has made. A rollout also runs only once per host, although it fires events
+// and then stores a value with an earlier number.
 
 // Event is an event with 1 to MaxText bytes of payload for which a run has succeeded.
 type Event struct {
@@ -23,14 +24,14 @@ func (p Progress) IsOvertaken(v Value, now time.Time) bool {
 	return p.Program == v.Program && isPlausiblyNewer(p.LaterEvent.LTime, v.Number, now)
 }
 
-// IsCompletedByEvent reports whether v is overtaken by an event whose payload is text, the text of v.
+// IsCompletedByEvent reports whether the program of v has succeeded for a later event with the same text as v.
 func (p Progress) IsCompletedByEvent(v Value, text []byte, now time.Time) bool {
 	return p.IsOvertaken(v, now) && slices.Equal(p.LaterEvent.Text, text)
 }
 
-// AdoptEvent records the present value as completed if Progress.IsCompletedByEvent is true, so that the value stays
-// completed after further events. It reports whether a Record changed.
-func (t *Tracker) AdoptEvent(present Value, text []byte, now time.Time) bool {
+// CompleteByEvent records the present value as completed if Progress.IsCompletedByEvent is true, so that the value
+// stays completed after further events. It reports whether a Record changed.
+func (t *Tracker) CompleteByEvent(present Value, text []byte, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(present.Name)

@@ -10,7 +10,7 @@ const MaxHistory = 20
 
 // Run is an entry in the history of a name. Consecutive failures for one text and one client form one entry.
 type Run struct {
-	Value          // for an event: its name, id and Lamport time
+	Value          // for an event, Name, ID and Number describe the event
 	IsEvent bool   `json:",omitempty"`
 	Text    []byte // first MaxText bytes of the input
 	Client  string
@@ -21,8 +21,8 @@ type Run struct {
 	Count   int       // number of runs in the entry
 }
 
-// BeginRun adds an active run to the history. If the caller stores the Records before the program starts, then Resume
-// counts a run that crashes its host.
+// BeginRun adds an active run to the history. The caller should save Records before the program starts, so
+// that Resume can detect a run that crashed its host.
 func (t *Tracker) BeginRun(run Run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// maxPauseAfterStart limits the rest of a pause when the agent starts, because the operator may have repaired the host.
+// maxPauseAfterStart limits the remaining backoff after a restart, because the operator may have repaired the host.
 const maxPauseAfterStart = 5 * time.Minute
 
 // interruptedReason is the failure of a run that was active when the agent ended.
@@ -19,8 +19,8 @@ type Retry struct {
 	NextRun  time.Time
 }
 
-// Resume follows Restore. It counts each run that is still active as a failed attempt, and shortens long pauses. It
-// reports whether it has found such a run.
+// Resume marks the runs that a restart has interrupted as failed, and reports whether there were any. It also
+// shortens long pauses. Call it after Restore.
 func (t *Tracker) Resume(now time.Time) (hasChanged bool) {
 	for _, record := range t.Records() {
 		for _, run := range slices.DeleteFunc(record.History, func(run Run) bool { return !run.End.IsZero() }) {
@@ -36,7 +36,7 @@ func (t *Tracker) Resume(now time.Time) (hasChanged bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.byName {
-		// The clock may have been ahead when the time was stored, or be ahead now. The result has a monotonic reading.
+		// Limit the pause, because the wall clock may have changed. Adding to now also restores a monotonic reading.
 		if !p.NextRun.IsZero() {
 			p.NextRun = now.Add(min(p.NextRun.Sub(now), p.longestPause(), maxPauseAfterStart))
 		}
@@ -54,6 +54,6 @@ func (t *Tracker) noteInterruptedValue(run Run, now time.Time) {
 	p.selectValue(run.Value)
 	p.FailedRun = &FailedRun{Text: run.Text, Reason: interruptedReason}
 	if p.noteFailure(interruptedReason, now); p.failures == 1 {
-		p.Failure = "" // one restart is usual, so a client keeps waiting for the next run
+		p.Failure = "" // hide a first interruption, so that clients keep waiting for the retry
 	}
 }
