@@ -150,11 +150,10 @@ func (r *Rotator) storeStatements(from *guard.Peer, items [][]byte) {
 	}
 }
 
-// catchUp syncs with a member to fetch missing epochs. Calls run one at a time, because one sync may make the
-// next unnecessary. After a failure it pauses, so that a member cannot cause a flood of connections and log
-// lines.
+// catchUp syncs with a member to fetch missing epochs. Calls run one at a time, because one sync may make the next
+// unnecessary. After a failure it pauses, so that a member cannot cause a flood of connections and log lines.
 func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
-	if !r.transport.CanDial(from) && r.catchUpElsewhere(wanted) {
+	if !r.transport.CanDial(from) && r.catchUpFromOthers(wanted) {
 		return
 	}
 	if _, err := r.syncWith(r.ctx, from); err != nil {
@@ -170,14 +169,13 @@ const missedEpochSources = 3
 // FetchMissedEpochs syncs with random members, which send the statements and epochs that this node lacks.
 func (r *Rotator) FetchMissedEpochs() { r.syncRandomMembers(r.ctx, 0, missedEpochSources) }
 
-// catchUpAttempts is the maximum number of syncs in catchUpElsewhere. The first members that it asks may not
+// catchUpAttempts is the maximum number of syncs in catchUpFromOthers. The first members that it asks may not
 // have the epoch yet.
 const catchUpAttempts = 6
 
-// catchUpElsewhere fetches missing epochs from random members, for the case that the announcing member cannot
-// be dialled. It returns false if no member can be dialled. If all attempts fail, a later sync delivers the
-// epoch.
-func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
+// catchUpFromOthers fetches missing epochs from random members, for the case that the announcing member cannot be
+// dialled. It returns false if no member can be dialled. If all attempts fail, a later sync delivers the epoch.
+func (r *Rotator) catchUpFromOthers(wanted []wire.SecretRequest) bool {
 	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool {
 		return !r.transport.CanDial(p)
 	})

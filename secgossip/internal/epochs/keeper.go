@@ -152,8 +152,8 @@ func (r *Rotator) isEpochExposed(now time.Time) bool {
 	return !ok || begun.RevocationsDigest != sum || r.isRotationOver(begun.IssuedAt, now)
 }
 
-// IsEpochBeforeTrustList reports whether a keeper created the primary epoch without one of this node's trust lists. A
-// stolen keeper may then have the epoch.
+// IsEpochBeforeTrustList reports whether the keeper that created the primary epoch lacked a trust list that
+// this node has. An attacker who has stolen a keeper may then have the epoch's secret.
 func (r *Rotator) IsEpochBeforeTrustList() bool {
 	if r.ledger.PrimaryEpoch() == 0 {
 		return false
@@ -169,8 +169,7 @@ func (r *Rotator) IsEpochBeforeTrustList() bool {
 	return false
 }
 
-// isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
-// epoch.
+// isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no epoch.
 func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
 	primary := r.ledger.file.Keyring().Primary()
 	return primary.Number > 0 && now.Sub(primary.Created) >= age
@@ -187,7 +186,7 @@ func (r *Rotator) isFromFuture(now time.Time) bool {
 func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	begin := time.Now()
 	sum, _ := r.revocations.Checksum()
-	rotation, err := r.rotateBecause(r.ctx, reason, nil)
+	rotation, err := r.rotateWithReason(r.ctx, reason, nil)
 	if r.ctx.Err() != nil || errors.Is(err, ErrRotating) {
 		return
 	}

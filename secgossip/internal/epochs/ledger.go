@@ -26,8 +26,7 @@ type Ledger struct {
 	file        *keyring.File
 	revocations *Revocations
 
-	// onChange is called without a lock after a change. news holds the statements that other members should
-	// receive.
+	// onChange is called without a lock after a change. news holds the statements that other members should receive.
 	onChange func(news [][]byte)
 
 	mu             sync.Mutex               // held while the keyring changes
@@ -297,7 +296,7 @@ func (l *Ledger) useLocked(s *Statement) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	l.dropOvertakenLocked()
+	l.dropObsoletePendingLocked()
 	return true, nil
 }
 
@@ -317,8 +316,8 @@ func switchTo(k *keyring.Keyring, number uint64) error {
 	return nil
 }
 
-// dropOvertakenLocked drops the pending epochs that are older than the primary epoch or identical to it.
-func (l *Ledger) dropOvertakenLocked() {
+// dropObsoletePendingLocked drops the pending epochs that are older than the primary epoch or identical to it.
+func (l *Ledger) dropObsoletePendingLocked() {
 	primary := l.file.Keyring().Primary()
 	maps.DeleteFunc(l.pendingEpochs, func(number uint64, p *pendingEpoch) bool {
 		return number < primary.Number || number == primary.Number && p.commitment == primary.Secret.Commitment()
@@ -432,7 +431,7 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 		return nil, err
 	}
 	delete(l.pendingEpochs, number)
-	l.dropOvertakenLocked()
+	l.dropObsoletePendingLocked()
 	l.config.Logger.Info("epoch installed", slog.Uint64("epoch", number))
 	return p.statements, nil
 }

@@ -49,9 +49,8 @@ func (r *Revocations) writeFiles(folder persist.Folder, set *revocationSet) erro
 	return folder.Write(RevocationsFile, body)
 }
 
-// Load reads the trust lists and revocations of an earlier run, and makes folder the target of later writes.
-// It ignores a damaged file, because every other member has the same content. It returns the errors of
-// persist.Folder.Load.
+// Load reads the trust lists and revocations of an earlier run, and makes folder the target of later writes. It ignores
+// a damaged file, because every other member has the same content. It returns the errors of persist.Folder.Load.
 func (r *Revocations) Load(folder persist.Folder, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +58,7 @@ func (r *Revocations) Load(folder persist.Folder, now time.Time) error {
 	err := errors.Join(
 		folder.Load(TrustListsFile, wire.MaxTrustLists, r.readTrustLists),
 		folder.Load(RevocationsFile, MaxRevocationsFile, r.parseRevocationsFileLocked))
-	next := r.dropOutlivedLocked(now)
+	next := r.dropInactiveLocked(now)
 	next.effectiveAt = time.Time{}
 	r.setInForce.Store(next)
 	return err
@@ -75,7 +74,7 @@ func ReadRevocations(folder persist.Folder, trust *pki.Trust, now time.Time) *Re
 	if body, err := folder.Read(RevocationsFile, MaxRevocationsFile); err == nil {
 		_ = r.parseRevocationsFileLocked(body)
 	}
-	r.setInForce.Store(r.dropOutlivedLocked(now))
+	r.setInForce.Store(r.dropInactiveLocked(now))
 	return r
 }
 

@@ -133,7 +133,8 @@ type RevocationObserver interface {
 
 // FirstSeen holds the identities that this host has verified.
 type FirstSeen interface {
-	// HasRenewableIdentity reports whether an identity with this name would be usable again without its eviction.
+	// HasRenewableIdentity reports whether a keeper could still renew an identity with this name, unless it
+	// is evicted.
 	HasRenewableIdentity(kind pki.Kind, name pki.Name) bool
 }
 
@@ -208,8 +209,7 @@ func (r *VerifiedRevocation) isLaterThan(other *VerifiedRevocation) bool {
 }
 
 // isIdentityRevoked reports whether the identity that was issued at the given time is revoked. Threat K15: a
-// revoked name is revoked with every key. A revoked key is revoked under every name, for nodes and for
-// clients.
+// revoked name is revoked with every key. A revoked key is revoked under every name, for nodes and for clients.
 func (s *revocationSet) isIdentityRevoked(kind wire.Kind, name string, key []byte, issued time.Time) bool {
 	if before, ok := s.names[kindAndName{kind, name}]; ok && issued.Before(before) {
 		return true
@@ -238,8 +238,7 @@ func (s *revocationSet) addRevocation(r *VerifiedRevocation) {
 // In the first two cases, the former revocation of the same subject applies instead. Above wire.MaxRevocations, it
 // drops the oldest revocations that are no longer needed (see isDroppable).
 //
-// Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by
-// backdating.
+// Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by backdating.
 func (r *Revocations) activeSet(bySubject map[wire.Subject]*VerifiedRevocation, now time.Time) *revocationSet {
 	latest := make([]*VerifiedRevocation, 0, len(bySubject))
 	for _, revocation := range bySubject {
@@ -340,8 +339,7 @@ func (s *revocationSet) computeDigests(lists [32]byte) {
 	}
 }
 
-// Revoked reports whether the identity that was issued at the given time is revoked. It implements
-// pki.Revoked.
+// Revoked reports whether the identity that was issued at the given time is revoked. It implements pki.Revoked.
 func (r *Revocations) Revoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, issued time.Time) bool {
 	return r.setInForce.Load().isIdentityRevoked(wire.Kind(kind), string(name), key, issued)
 }
@@ -485,8 +483,7 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (re
 		}
 		fresh = append(fresh, revocation)
 	}
-	// Apply the oldest first, so that a revocation by an already revoked keeper cannot replace a valid
-	// revocation.
+	// Apply the oldest first, so that a revocation by an already revoked keeper cannot replace a valid revocation.
 	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.IssuedAt.Compare(b.IssuedAt) })
 	for _, revocation := range fresh {
 		if r.acceptLocked(revocation, now()) {
@@ -555,14 +552,14 @@ func (r *VerifiedRevocation) buildPredecessorChain(later *VerifiedRevocation) *V
 // the write fails, because a full disk must not keep a revoked identity valid. If the node restarts before
 // Retry succeeds, it receives them from other members again.
 func (r *Revocations) enactLocked(now time.Time) {
-	next := r.dropOutlivedLocked(now)
+	next := r.dropInactiveLocked(now)
 	_ = r.saveLocked(next)
 	r.setInForce.Store(next)
 }
 
-// dropOutlivedLocked drops the stored revocations that are no longer in effect, and returns the set of the
+// dropInactiveLocked drops the stored revocations that are no longer in effect, and returns the set of the
 // remaining revocations.
-func (r *Revocations) dropOutlivedLocked(now time.Time) *revocationSet {
+func (r *Revocations) dropInactiveLocked(now time.Time) *revocationSet {
 	next := r.activeSet(r.bySubject, now)
 	next.computeDigests(r.config.Trust.TrustListDigest())
 	clear(r.bySubject)
@@ -599,7 +596,7 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 		return fmt.Errorf("writing revocations: %w", err)
 	}
 	r.bySubject = next
-	r.setInForce.Store(r.dropOutlivedLocked(now))
+	r.setInForce.Store(r.dropInactiveLocked(now))
 	return nil
 }
 
@@ -609,8 +606,8 @@ func (r *Revocations) notifyObserver(revocations [][]byte) {
 	}
 }
 
-// announceNews logs each new revocation, and then notifies the observer. For a large batch, such as a new member
-// receives, it logs only the count.
+// announceNews logs each new revocation, and then notifies the observer. If there are many, as on a new
+// member, it logs only their count.
 func (r *Revocations) announceNews(revocations []*VerifiedRevocation) {
 	defer r.notifyObserver(encodeRevocationPairs(revocations))
 	const most = 8

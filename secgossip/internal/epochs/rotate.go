@@ -69,11 +69,11 @@ const RotateDeadline = 20 * time.Second
 // decrypted. The errors include ErrNotKeeper, ErrNoEpoch, ErrRotating and errors of the local keyring. After
 // an error, Rotate may be called again.
 func (r *Rotator) Rotate(ctx context.Context, report func(Progress)) (Rotation, error) {
-	return r.rotateBecause(ctx, "operator", report)
+	return r.rotateWithReason(ctx, "operator", report)
 }
 
-// rotateBecause is like Rotate, but puts the given reason into the statements.
-func (r *Rotator) rotateBecause(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
+// rotateWithReason is like Rotate, but puts the given reason into the statements.
+func (r *Rotator) rotateWithReason(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
 	return r.runExclusiveRotation(func() (Rotation, error) { return r.runAllSteps(ctx, reason, report) })
 }
 

@@ -35,8 +35,9 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 			if p != nil && r.config.Roster.IsRevoked(p) {
 				p = nil
 			}
-			// A member behind NAT opens the sync itself. Count only syncs that ended more than syncTimeout
-			// after begin, because an earlier sync may have missed the list.
+			// This node cannot dial a member behind NAT, so a sync that the member has opened counts too. The
+			// sync must end more than syncTimeout after begin. Otherwise it may have started before this node
+			// had the list.
 			if p != nil && r.transport.PeerStatus(p).StateTime.Sub(begin) > syncTimeout {
 				synced[p.Name] = true
 			}
@@ -52,7 +53,7 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 				waiting = append(waiting, p)
 			}
 		}
-		// Older members need the first round too, because it brings them the evictions.
+		// Always run one round, because members that ignore trust lists still need the evictions.
 		if len(spread.Missing) == 0 && round > 0 || ctx.Err() != nil {
 			return spread
 		}
@@ -69,8 +70,9 @@ const trustListSources = 8
 // FetchTrustLists syncs with some members, so that this node receives their trust lists.
 func (r *Rotator) FetchTrustLists(ctx context.Context) { r.syncRandomMembers(ctx, 0, trustListSources) }
 
-// AwaitTrustList returns nil if this node holds the trust list under which a client was issued. Otherwise it first
-// asks some members for their lists. The errors are those of rpcauth.Token.CheckTrustListMark.
+// AwaitTrustList returns nil if this node has the trust list under which a client's token was issued. If the
+// list is missing, it first asks some members for their lists. It returns the errors of
+// rpcauth.Token.CheckTrustListMark.
 func (r *Rotator) AwaitTrustList(ctx context.Context, client *rpcauth.Token) error {
 	if errors.Is(client.CheckTrustListMark(r.config.Trust), rpcauth.ErrUnknownList) {
 		r.FetchTrustLists(ctx)

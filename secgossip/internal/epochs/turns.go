@@ -31,8 +31,7 @@ const (
 	taskSignAgain             // re-sign revocations that new members would reject
 )
 
-// keeperTurns tracks since when each task is due and which tasks keep failing. It is not safe for concurrent
-// use.
+// keeperTurns tracks since when each task is due and which tasks keep failing. It is not safe for concurrent use.
 type keeperTurns struct {
 	dueSince   map[task]time.Time // when this node first saw that the task is due
 	failures   map[task]*retry.Reminder
@@ -122,8 +121,7 @@ func (r *Rotator) actingOrder() []string {
 	return append(follow, lag...)
 }
 
-// isLagging reports whether a member still reported an older epoch after it had enough time to follow the
-// rotation.
+// isLagging reports whether a member still reported an older epoch after it had enough time to follow the rotation.
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.PeerStatus(p)

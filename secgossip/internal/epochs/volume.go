@@ -63,8 +63,7 @@ func sumPacketCounts(own uint64, counts []uint64, age time.Duration) uint64 {
 	return own
 }
 
-// isDueByVolume reports whether an epoch is old enough and has encrypted enough packets for a rotation by
-// volume.
+// isDueByVolume reports whether an epoch is old enough and has encrypted enough packets for a rotation by volume.
 func isDueByVolume(sealed uint64, age time.Duration, mark uint64) bool {
 	return age >= minVolumeAge && sealed >= mark
 }
@@ -76,14 +75,14 @@ func (r *Rotator) SyncStaleMembers(ctx context.Context, long time.Duration) {
 
 // syncRandomMembers syncs with at most count live members whose last sync is at least the given duration ago.
 func (r *Rotator) syncRandomMembers(ctx context.Context, long time.Duration, count int) {
-	var unheard []*guard.Peer
+	var stalePeers []*guard.Peer
 	for _, p := range r.config.Members.Peers() {
 		if synced := r.transport.PeerStatus(p).StateTime; time.Since(synced) >= long {
-			unheard = append(unheard, p)
+			stalePeers = append(stalePeers, p)
 		}
 	}
 	// Shuffle, so that unresponsive members cannot starve the other members.
-	rand.Shuffle(len(unheard), func(i, j int) { unheard[i], unheard[j] = unheard[j], unheard[i] })
-	unheard = unheard[:min(len(unheard), count)]
-	r.syncAll(ctx, unheard, nil)
+	rand.Shuffle(len(stalePeers), func(i, j int) { stalePeers[i], stalePeers[j] = stalePeers[j], stalePeers[i] })
+	stalePeers = stalePeers[:min(len(stalePeers), count)]
+	r.syncAll(ctx, stalePeers, nil)
 }

@@ -11,8 +11,9 @@ import (
 // maxEarlyRequests is the maximum number of entries in earlyRequests.
 const maxEarlyRequests = 256
 
-// earlyRequests holds the latest member that has requested a receipt for an event that this node does not have yet.
-// The first request usually arrives while the event is written to disk. The zero value is ready for use.
+// earlyRequests holds the receipt requests for events that this node has not accepted yet. It stores the
+// latest requester of each event. The first request usually arrives while the event is written to disk. The
+// zero value is ready for use.
 type earlyRequests struct {
 	mu      sync.Mutex
 	byEvent map[persist.Key]*guard.Peer

@@ -115,8 +115,7 @@ func (b *Bus) mayHaveMissedEvents() bool {
 	return b.origins.hasRunBefore || b.config.Now().Sub(b.startTime) > OriginLifetime
 }
 
-// historyCutoff returns the earliest expiry time of the events that a running node requests from the logs of
-// members.
+// historyCutoff returns the earliest expiry time of the events that a running node requests from the logs of members.
 func (b *Bus) historyCutoff() time.Time {
 	return laterOf(b.startTime, b.config.Now().Add(-maxHistoryAge))
 }
@@ -142,7 +141,7 @@ func (b *Bus) catchUp(first *guard.Peer) {
 			break
 		}
 	}
-	if read > 0 || len(asked) == 1 { // or no member can send its log
+	if read > 0 || len(asked) == 1 { // done if a log was read, or if no member can send its log
 		b.needsCatchUp.Store(false)
 		b.SaveSoon()
 	}

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// lateAge is the age from which a repaired event indicates that this node is catching up. A younger event
-	// indicates only lost packets.
+	// lateAge is the age above which a repaired event indicates an outage of this node. A younger event
+	// indicates only packet loss.
 	lateAge = 3 * time.Second
 
-	// catchUpHold is how long all events are held back after an event that was missed during an outage.
+	// catchUpHold is how long delivery pauses after repair has brought an event from the time of an outage.
 	catchUpHold = time.Second
 
-	// lossHold is how long all events are held back after a loss that no sequence number has revealed. It allows
-	// two requests for further lost events.
+	// lossHold is how long delivery pauses after a loss that left no gap in the sequence numbers. It is
+	// enough for two requests for further lost events.
 	lossHold = 2 * gapInterval
 
 	// maxLateEventsDelay limits how long an event is held back, if further late events keep arriving.
@@ -37,8 +37,8 @@ type lateBuffer struct {
 	heldUntil    time.Time // events are held back at least until this time
 }
 
-// holdIfBehind holds back all events if a new event indicates that earlier events may still arrive. It then asks the
-// sender for these events. Call it before the store has the event.
+// holdIfBehind pauses the delivery of all events if a new event indicates that earlier events may still
+// arrive. It then asks the sender for these events. Call it before you add the event to the store.
 func (b *Bus) holdIfBehind(event Event, isRepair bool, sender pki.Name) {
 	var hold time.Duration
 	switch {
@@ -98,7 +98,7 @@ func (s *store) hasWaitingEvents() bool {
 	return s.hasOrigin(func(_ wire.Origin, o *originEvents) bool { return len(o.waitingEvents) > 0 })
 }
 
-// isOtherRunWaiting reports whether an event of another run of the same node waits.
+// isOtherRunWaiting reports whether the store holds back an event from another run of the same node.
 func (s *store) isOtherRunWaiting(run wire.Origin) bool {
 	return s.hasOrigin(func(other wire.Origin, o *originEvents) bool {
 		return other.Node == run.Node && other != run && len(o.waitingEvents) > 0

@@ -10,9 +10,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file lets the node skip the obsolete beginning of the event log at startup. An event is obsolete if it has
-// expired, the observer has acknowledged it, and SummaryFile lists it. Only members that were down still read such
-// events.
+// This file lets the node skip the obsolete beginning of the event log at startup. An event is obsolete if it
+// has expired, the observer has acknowledged it, and SummaryFile lists it. Only members that were down still
+// read such events.
 
 const (
 	// logIndexFile is the name of the state file that lists the obsolete parts of the log. The file is only a
@@ -76,8 +76,8 @@ func (l *log) listObsoleteParts() (parts []obsoletePart) {
 	return parts
 }
 
-// restoreObsoletePart finds the obsolete part of a file in the index, and reports whether that succeeded. If the
-// clock was set back, the events of the part may be valid again.
+// restoreObsoletePart sets the obsolete part of f from the index, and reports whether it did. It ignores a
+// part whose events have not expired, which happens if the clock was set back.
 func (l *log) restoreObsoletePart(f *logFile, index []obsoletePart, now time.Time) bool {
 	position := slices.IndexFunc(index, func(part obsoletePart) bool { return part.Number == f.number })
 	if position < 0 || now.UnixMilli() < index[position].ExpiresAt {

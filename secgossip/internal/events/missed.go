@@ -115,8 +115,8 @@ func (b *Bus) recordMissed(event Event) {
 	}
 }
 
-// recordLost adds events that no member could supply to the list of missed events. Only their origin and count are
-// known.
+// recordLost adds events that no member could supply to the list of missed events. Only their origin and
+// count are known.
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()

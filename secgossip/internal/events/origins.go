@@ -44,8 +44,7 @@ func (o *origins) updateOrigin(before, current *guard.Peer) {
 	if before != nil && before.Key() != current.Key() {
 		o.forgetLocked(wire.OriginHint(before.Key()))
 	}
-	// Nodes that the roster has forgotten stay until the map is large, because their events may still be in
-	// transit.
+	// Nodes that the roster has forgotten stay until the map is large, because their events may still be in transit.
 	if len(o.nodes) >= 2*wire.MaxRecords {
 		for hint, p := range o.nodes {
 			if stored := o.roster.Get(p.Name); stored == nil || stored.Key() != p.Key() {
@@ -81,8 +80,7 @@ func (o *origins) baselineFor(m wire.OriginSequence) (known originBaseline) {
 		}
 	}
 	if ok {
-		// Threat C06: a member that claims too high a sequence number cannot change the order of later
-		// events.
+		// Threat C06: a member that claims too high a sequence number cannot change the order of later events.
 		known.completeBelow = min(ran.completeBelow, m.Sequence)
 	}
 	return known

@@ -74,8 +74,7 @@ const (
 	PayloadFiles = payloadPrefix + "*"
 )
 
-// errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps
-// ErrBusy.
+// errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps ErrBusy.
 var errPayloadsFull = fmt.Errorf("%w: the limit of %d large payloads or %d MiB per minute is reached",
 	ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
@@ -209,8 +208,7 @@ func (p *payloads) hasRoom(client [32]byte, size int, now time.Time) bool {
 	return p.checkRoomLocked(client, size, now) == nil
 }
 
-// checkRoomLocked returns an error if a payload of this size would exceed the total limits or the client's
-// share.
+// checkRoomLocked returns an error if a payload of this size would exceed the total limits or the client's share.
 //
 // Threat C10: one client cannot use all the room for payloads.
 func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) error {
@@ -412,9 +410,8 @@ func (p *payloads) expire(now time.Time) {
 	p.unlink(out)
 }
 
-// StorePayload stores a payload until it expires, for this node and for members that pull it. The payload
-// counts toward the share of client. The caller must have checked the digest. The error is ErrBusy or a write
-// error.
+// StorePayload stores a payload until it expires, for this node and for members that pull it. The payload counts
+// toward the share of client. The caller must have checked the digest. The error is ErrBusy or a write error.
 func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
 	err := b.payloads.put(client, digest, content, expires, b.config.Now())
 	if !errors.Is(err, ErrBusy) {

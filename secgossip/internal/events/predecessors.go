@@ -8,9 +8,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// predecessors holds the latest event of each node. A sequence number reveals only the lost events of its own origin.
-// So if the origin changes, a node sends the preceding event again before it gossips the new event. A member that has
-// lost the preceding event then holds back the new event. The zero value is ready to use.
+// predecessors holds the latest event of each node, so that events of different origins stay in order. A gap
+// in the sequence numbers reveals only a lost event of the same origin. So if a new event has another origin
+// than the preceding event, a node sends the preceding event again first. A member that had lost the
+// preceding event then holds back the new event. The zero value is ready to use.
 type predecessors struct {
 	mu         sync.Mutex
 	byNode     map[[8]byte]predecessor
@@ -26,8 +27,9 @@ type predecessor struct {
 	seenAt    time.Time // zero for an event from the log
 }
 
-// addEvent records a new event, and returns the events to send before it. These are the last event of an earlier run of
-// its node, and the latest event of another node. addEvent omits the second event while gossip may still deliver it.
+// addEvent records a new event, and returns up to two events to send before it. The first is the last event
+// from an earlier run of the same node. The second is the latest event of all nodes, if that comes from
+// another node and is at least minRepairAge old.
 func (p *predecessors) addEvent(e Event, now time.Time) (earlier [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

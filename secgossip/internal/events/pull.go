@@ -173,9 +173,8 @@ func (p *pull) scheduleRetry(now time.Time) {
 }
 
 // pickPullSource chooses the member to download a payload from. Attempts alternate between the origin and
-// another target of the event, because all targets pull the payload. Members that can be dialed are
-// preferred. soon is true if the pull should wait for a free slot at the origin. The caller must hold
-// pulls.mu.
+// another target of the event, because all targets pull the payload. Members that can be dialed are preferred.
+// soon is true if the pull should wait for a free slot at the origin. The caller must hold pulls.mu.
 func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon bool) {
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
 	if origin := pki.Name(w.event.Origin); w.attempts%2 == 0 && origin != b.config.Name {

@@ -21,8 +21,7 @@ const (
 	verifyRetryMax = 30 * time.Second
 )
 
-// loadEvents reads the event log. It records the sequence numbers, and queues the unacknowledged events for
-// delivery.
+// loadEvents reads the event log. It records the sequence numbers, and queues the unacknowledged events for delivery.
 func (b *Bus) loadEvents() error {
 	var content logContent
 	var err error
@@ -55,7 +54,7 @@ func (b *Bus) witnessLoggedEvents() {
 		marked, err := wire.ParseOriginEvent(raw)
 		isSame := func(e loggedEvent) bool { return bytes.Equal(e.raw, raw) }
 		if err != nil || slices.ContainsFunc(b.undeliveredEvents, isSame) {
-			continue // verifyLogged witnesses an undelivered event
+			continue // verifyLogged advances the clock for an undelivered event
 		}
 		if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil {
 			b.witnessEvent(event)
@@ -63,9 +62,9 @@ func (b *Bus) witnessLoggedEvents() {
 	}
 }
 
-// deliverUndelivered delivers the unacknowledged events of earlier runs. A goroutine retries the events that
+// redeliverLoggedEvents delivers the unacknowledged events of earlier runs. A goroutine retries the events that
 // cannot be verified yet.
-func (b *Bus) deliverUndelivered() {
+func (b *Bus) redeliverLoggedEvents() {
 	later := b.redeliver(b.undeliveredEvents)
 	b.undeliveredEvents = nil
 	if len(later) == 0 {

@@ -240,8 +240,8 @@ func (s *store) addEvent(
 	} else if wanted {
 		o.waitingEvents = slices.Insert(o.waitingEvents, index, waitingEvent{m.Sequence, event, now})
 	}
-	// An earlier event is missing; skip the scan of all waiting events.
-	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom {
+	// If an earlier event is missing, return without a scan of all waiting events.
+	if o.stopWaitingForOldEvents(now); m.Sequence >= o.waitFrom {
 		s.hasPendingWork = true
 		return nil, !known
 	}
@@ -365,10 +365,9 @@ func (o *originEvents) stopWaitingLocked(to uint32) {
 	o.waitFrom = o.laterSequences.firstMissing(max(o.waitFrom, o.nextSequence, to))
 }
 
-// stopWaitingForOld ends the wait for events from before this run if none has arrived for OrderWait. Repair
-// still requests them. Most have expired, so otherwise all new events would be delayed until the gap is
-// skipped.
-func (o *originEvents) stopWaitingForOld(now time.Time) {
+// stopWaitingForOldEvents ends the wait for events from before this run if none has arrived for OrderWait. Most of
+// them have expired, and waiting for them would delay all new events. Repair still requests them.
+func (o *originEvents) stopWaitingForOldEvents(now time.Time) {
 	if o.waitFrom < o.oldBelow && now.Sub(o.firstSeen) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait {
 		o.stopWaitingLocked(o.oldBelow)
 	}
@@ -378,7 +377,7 @@ func (o *originEvents) stopWaitingForOld(now time.Time) {
 // is below waitFrom, if it or a later event has waited for OrderWait, or if too many events wait. An event
 // without its payload stays, and blocks later events for up to PayloadOrderWait.
 func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
-	o.stopWaitingForOld(now)
+	o.stopWaitingForOldEvents(now)
 	count := 0
 	for i, w := range o.waitingEvents {
 		if w.event.needsPayload && now.Sub(w.queuedAt) < PayloadOrderWait {
@@ -409,8 +408,7 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 	return ready
 }
 
-// completePayload records that the payload of an event has arrived, and returns the events that are now
-// ready.
+// completePayload records that the payload of an event has arrived, and returns the events that are now ready.
 func (s *store) completePayload(event Event, now time.Time) (ready []Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

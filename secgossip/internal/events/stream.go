@@ -28,8 +28,7 @@ const (
 // Summary returns the sequence numbers that this node has of each origin.
 func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 
-// EventsMissingFrom returns the cached events that a member's summary does not list, up to the given limit in
-// bytes.
+// EventsMissingFrom returns the cached events that a member's summary does not list, up to the given limit in bytes.
 func (b *Bus) EventsMissingFrom(peerSummary wire.Summary, limit int) [][]byte {
 	items, _ := b.eventsLackedBy(peerSummary, limit, 0)
 	for i, item := range items { // count the length prefixes too

@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// This file has the records that decide nothing, and that the operator needs after a theft: earlier values, and the
-// reasons of revocations. They have a file of their own, because earlier releases refuse unknown keys in File.
+// This file stores details that an operator needs after a theft: earlier values and the reasons of
+// revocations. They do not affect which nodes stay. They are in a separate state file, because earlier
+// releases refuse unknown keys in File.
 
 const (
 	detailsFile = "first-seen-details"
@@ -64,17 +65,18 @@ func (s *Store) AddValue(name string, text []byte, client Client) {
 	}
 	s.values, s.isChanged = append(s.values, next), true
 	if len(s.values) > maxValues {
-		i := leastNeeded(s.values, next.observation)
+		i := pickValueToDrop(s.values, next.observation)
 		s.values = slices.Delete(s.values, i, i+1)
 	}
 }
 
-// leastNeeded returns the index of the value that has lasted for the smallest part of its age. So a flood of changes
-// does not displace an earlier value. If no value was replaced, it returns the newest value.
-func leastNeeded(all []Value, current observation) int {
+// pickValueToDrop returns the index of the value to drop from a full list. It prefers a value from before the
+// current trust list. Otherwise it picks the replaced value with the lowest ratio of duration to age, so that
+// a flood of changes cannot displace older values. If no value was replaced, it picks the newest value.
+func pickValueToDrop(all []Value, current observation) int {
 	least, smallest := len(all)-1, math.Inf(1)
 	for i, v := range all {
-		if v.Mark != current.Mark { // a trust list has ended the value
+		if v.Mark != current.Mark { // a trust list has invalidated the value
 			return i
 		}
 		if part := float64(v.Lasted) / float64(max(1, current.Milli-v.Milli)); v.Lasted > 0 && part < smallest {
@@ -106,7 +108,7 @@ type reasonKey struct {
 
 func (r *Revocation) reasonKey() reasonKey { return reasonKey{r.Kind, r.Name, r.KeeperKey, r.IssuedAt} }
 
-// saveDetails writes detailsFile, unless there has never been any content.
+// saveDetails writes detailsFile. It does not create an empty file.
 func (s *Store) saveDetails(records Records) {
 	var reasons []reason
 	for _, revocation := range records.Revocations {

@@ -123,8 +123,7 @@ func (s *Store) Load() error {
 	return err
 }
 
-// Read returns the records in a state folder without modifying the folder. Errors are those of
-// persist.Folder.Read.
+// Read returns the records in a state folder without modifying the folder. Errors are those of persist.Folder.Read.
 func Read(state persist.Folder, now time.Time) (Records, error) {
 	body, err := state.Read(File, maxFileSize)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package firstseen records when this host first verified each identity, revocation and value.
 //
-// After the theft of a keeper, the operator names a time at which the keeper was safe. Only these records show
-// which identities existed by then, because an attacker with an issuing key chooses all dates inside identities and
-// revocations.
+// After the theft of a keeper, the operator names a time at which the keeper was safe. Only these records
+// show which identities existed by then, because an attacker with an issuing key chooses all dates inside
+// identities and revocations.
 package firstseen
 
 import (
@@ -61,7 +61,7 @@ const (
 	// MaxIdentities is the maximum number of identities: 4,096 nodes, as many clients, and as many former identities.
 	MaxIdentities = 3 * wire.MaxRecords
 
-	// maxForgotten is the maximum number of identities that stay after ForgetNode, so that members always have room.
+	// maxForgotten is the maximum number of identities that stay after ForgetNode. It leaves room for current members.
 	maxForgotten = wire.MaxRecords
 
 	// MaxRevocations is the maximum number of revocations, four times the number that a cluster can have in force.
@@ -139,16 +139,16 @@ func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
 	s.addIdentity(identity)
 }
 
-// ForgetNode removes the credential and the address of a node. Call it for a temporary host that is no longer a member,
-// because such hosts would fill each trust list. If the host returns, it counts as new.
+// ForgetNode removes the credential and the address of a node. Call it for a temporary host that is no longer
+// a member, because such hosts would fill each trust list. If the host returns, it counts as new.
 //
-// The name and the expiry stay for HasRenewableIdentity. Above maxForgotten nodes, the earliest expiry is removed.
+// The name and the expiry stay for HasRenewableIdentity. If more than maxForgotten nodes are forgotten,
+// ForgetNode deletes the node that expires first.
 func (s *Store) ForgetNode(credential *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if identity := s.identities[identityKey{
-		pki.KindNode, credential.Name, [32]byte(credential.SigningKey),
-	}]; identity != nil {
+	key := identityKey{pki.KindNode, credential.Name, [32]byte(credential.SigningKey)}
+	if identity := s.identities[key]; identity != nil {
 		identity.Credential, identity.Address, s.isChanged = nil, netip.AddrPort{}, true
 	}
 	var forgotten []*Identity

@@ -44,8 +44,7 @@ type item struct {
 }
 
 const (
-	// MaxQueued is the maximum number of items in a queue. A full queue drops the item that was sent most
-	// often.
+	// MaxQueued is the maximum number of items in a queue. A full queue drops the item that was sent most often.
 	MaxQueued = 1024
 
 	// retransmitFactor multiplies memberlist's retransmit limit, because memberlist can rely on push/pull to
@@ -110,8 +109,8 @@ func (q *Queue) Len() int {
 	return len(q.items)
 }
 
-// isUrgent reports whether the queue is long or has an unsent item, so that the next round should start after
-// BurstPause.
+// isUrgent reports whether the queue is long or has an unsent item, so that the next round should
+// start after BurstPause.
 func (q *Queue) isUrgent() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -132,8 +131,7 @@ func (q *Queue) resetRecipients() {
 	}
 }
 
-// beginRound stores the number of other members, drops the items whose deadline has passed, and sorts the
-// rest.
+// beginRound stores the number of other members, drops the items whose deadline has passed, and sorts the rest.
 func (q *Queue) beginRound(others int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -25,7 +25,7 @@ type Relay struct {
 	mu         sync.Mutex
 	lossyUntil time.Time                // events use lossyTrees trees until this time
 	queues     map[*guard.Peer][][]byte // unsent events for each member, each encoded as a batch
-	repairs    []packet                 // unsent predecessors; each round sends all of them first
+	repairs    []packet                 // unsent Event.Predecessors; each round sends all of them first
 }
 
 // PeerLister lists the live members except this node.

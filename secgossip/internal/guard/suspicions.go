@@ -20,12 +20,11 @@ type suspicionCount struct {
 }
 
 const (
-	// suspicionPause is the time after a false suspicion during which the accuser cannot suspect the same member
-	// again.
+	// suspicionPause is the time after a false suspicion during which the accuser cannot suspect the same member again.
 	suspicionPause = time.Minute
 
 	// If a member has sent maxFalseSuspicions false suspicions of at least minFalseSuspects members, the
-	// Filter reports it to MarkUnreliable. In a small cluster, false suspicions of all other members are
+	// Filter reports it to Members.QuarantineMember. In a small cluster, false suspicions of all other members are
 	// enough. The count for a suspect expires suspicionLifetime after the latest false suspicion.
 	//
 	// A host that receives no packets reaches these limits, too. Malicious members can provoke false
@@ -73,8 +72,8 @@ func (c suspicionCounter) addFalseSuspicion(
 	return !isExcused && count >= maxFalseSuspicions && suspects >= min(minFalseSuspects, nodeCount-1)
 }
 
-// ownSuspicions holds the members that the local memberlist has suspected recently, with the time of the latest
-// suspicion.
+// ownSuspicions holds the members that the local memberlist has suspected recently, with the time of
+// the latest suspicion.
 //
 // If the network is split, the members of each half suspect the other half, although all members are honest.
 // So if a node has suspected maxOwnSuspicions members itself, it does not count the false suspicions of other

@@ -6,7 +6,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// IsTemporary reports whether a node has marked itself as a temporary host. The mark of a keeper does not count.
+// IsTemporary reports whether a node has marked itself as a temporary host. A keeper is never temporary.
 func (p *Peer) IsTemporary() bool {
 	return p.Record.IsTemporary() && !p.Credential.HasRole(pki.RoleKeeper)
 }

@@ -28,16 +28,16 @@ func isRenewalOverdue(c *pki.Credential, now time.Time) bool {
 // OverdueCount returns the number of members, including this node, whose certificate is overdue for renewal
 // or has expired.
 func (m *Monitor) OverdueCount() int {
-	count := len(m.overdueOthers(m.config.Now()))
+	count := len(m.overduePeerCredentials(m.config.Now()))
 	if isRenewalOverdue(m.OwnCredential(), m.config.Now()) {
 		count++
 	}
 	return count
 }
 
-// overdueOthers returns the credentials of other members that are overdue for renewal. It omits members that have
-// left, and absent temporary hosts.
-func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
+// overduePeerCredentials returns the credentials of other members that are overdue for renewal. It omits
+// members that have left, and absent temporary hosts.
+func (m *Monitor) overduePeerCredentials(now time.Time) (all []*pki.Credential) {
 	for _, p := range m.config.Roster.ValidPeers() {
 		if p.Name == m.config.Name || !isRenewalOverdue(p.Credential, now) {
 			continue
@@ -81,10 +81,10 @@ func (m *Monitor) expiringCertificates() []problem.Problem {
 	now := m.config.Now()
 	var all []problem.Problem
 	if own := m.OwnCredential(); isRenewalOverdue(own, now) && validityError(own, now) == nil {
-		all = append(all, problem.CertificateEnds.New(minuteText(own.NotAfter), reenrollHint(own)))
+		all = append(all, problem.CertificateEnds.New(formatMinute(own.NotAfter), reenrollHint(own)))
 	}
 	var others []string
-	for _, c := range m.overdueOthers(now) {
+	for _, c := range m.overduePeerCredentials(now) {
 		others = append(others, fmt.Sprintf("that of %s %s", c.Name, formatExpiry(c.NotAfter, now)))
 	}
 	if len(others) > 0 {
@@ -93,8 +93,7 @@ func (m *Monitor) expiringCertificates() []problem.Problem {
 	return append(all, m.expiringAuthorities(now)...)
 }
 
-// expiringAuthorities returns problems for root CAs and issuers that expire soon, and for an unfinished root
-// rotation.
+// expiringAuthorities returns problems for root CAs and issuers that expire soon, and for an unfinished root rotation.
 func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 	if m.config.Trust.IsRootChanging() {
 		all = append(all, problem.RootRotating.New())
@@ -128,9 +127,9 @@ func (m *Monitor) isGone(name pki.Name) bool {
 
 func formatExpiry(end, now time.Time) string {
 	if end.Before(now) {
-		return "ended at " + minuteText(end)
+		return "ended at " + formatMinute(end)
 	}
-	return "ends at " + minuteText(end)
+	return "ends at " + formatMinute(end)
 }
 
 // joinTruncated joins the first eight entries of a list and appends the number of omitted entries.
@@ -155,5 +154,5 @@ func reenrollHint(own *pki.Credential) string {
 // issuedAt returns when a credential was issued, which is pki.Backdate after the start of its validity.
 func issuedAt(c *pki.Credential) time.Time { return c.NotBefore.Add(pki.Backdate) }
 
-// minuteText formats a time in UTC, to the minute.
-func minuteText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+// formatMinute formats a time in UTC, to the minute.
+func formatMinute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

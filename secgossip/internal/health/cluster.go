@@ -31,9 +31,8 @@ func (m *Monitor) hostProblems() (all []problem.Problem) {
 	case !view.HasMajority():
 		all = append(all, problem.ClocksDiffer.New())
 	}
-	// An unauthenticated peer can fake this condition by replaying a recorded connection. Report it only
-	// while no other member is alive, because then no other clock is available and the node has a problem
-	// anyway.
+	// An unauthenticated peer can fake this condition by replaying a recorded connection. Report it only while
+	// no other member is alive, because then no other clock is available and the node has a problem anyway.
 	if ahead := m.config.Transport.Acceptance().ClockOffset; ahead != 0 && m.config.Members.Count() == 1 {
 		all = append(all, problem.ClockIsolates.New(ahead))
 	}

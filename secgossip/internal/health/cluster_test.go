@@ -82,14 +82,14 @@ func TestProblemHasTheTimeWhenItWasFirstSeen(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		start := time.Now()
 		n.keeper = ""
-		m.problemTimes.keepCurrent(m.findProblems())
+		m.problemTimes.updateTimes(m.findProblems())
 		time.Sleep(time.Hour)
-		m.problemTimes.keepCurrent(m.findProblems())
+		m.problemTimes.updateTimes(m.findProblems())
 		if all := m.List(); len(all) != 1 || !all[0].Since.Equal(start) {
 			t.Errorf("got %+v, want since %v", all, start)
 		}
 		n.keeper = "a"
-		m.problemTimes.keepCurrent(m.findProblems())
+		m.problemTimes.updateTimes(m.findProblems())
 		n.keeper = ""
 		if all := m.List(); len(all) != 1 || !all[0].Since.Equal(time.Now()) || !strings.Contains(all[0].What, "keeper") {
 			t.Errorf("when it is back: %+v", all)

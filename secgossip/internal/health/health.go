@@ -64,7 +64,7 @@ type Config struct {
 type Owner interface {
 	// MissedEvents returns the events that this node should have delivered but did not.
 	MissedEvents() []persist.MissedEvent
-	// LocalProblems returns the problems that other parts and the program have found on this host.
+	// LocalProblems returns the problems of this host that were detected outside this package.
 	LocalProblems() []problem.Problem
 }
 
@@ -188,7 +188,8 @@ func (m *Monitor) LegacyProblemInfo() (next, causes map[string]string) {
 	return next, causes
 }
 
-// isDerived reports whether early versions of the command-line client derive p from other responses.
+// isDerived reports whether p is a derived problem. Early versions of the command-line client compute these
+// problems themselves, from other responses of the agent.
 func isDerived(p problem.Problem) bool {
 	return slices.Contains([]*problem.Declaration{
 		problem.FilesUnwritable, problem.ClockWrong, problem.ClocksDiffer, problem.ClockIsolates,
@@ -197,10 +198,11 @@ func isDerived(p problem.Problem) bool {
 	}, problem.DeclarationOf(p.Code))
 }
 
-// describeProblem returns p as it leaves this package: with its start time, and with a fix without host labels.
+// describeProblem prepares p for other packages. It sets the start time, and splits the hint into plain text
+// and commands.
 func (m *Monitor) describeProblem(p problem.Problem) problem.Problem {
 	p.Next, p.Commands = problem.ParseLabeledHint(p.Next)
-	p.Since = m.problemTimes.sinceWhen(problem.KeyOf(p))
+	p.Since = m.problemTimes.firstSeenAt(problem.KeyOf(p))
 	return p
 }
 
@@ -213,7 +215,7 @@ func (m *Monitor) reportProblems(all []problem.Problem) {
 			keys, own = append(keys, problem.KeyOf(p)), append(own, m.describeProblem(p))
 		}
 	}
-	if len(own) > 0 && len(m.membersWithoutFeature(wire.ProblemCodes)) > 0 { // such members refuse a report with codes
+	if len(own) > 0 && len(m.membersWithoutFeature(wire.ProblemCodes)) > 0 { // older members refuse a report with codes
 		for i := range own {
 			own[i].Code = ""
 		}
@@ -251,8 +253,8 @@ type problemTimes struct {
 	byProblem map[string]time.Time
 }
 
-// sinceWhen returns when a problem first appeared, or the current time for a new problem.
-func (t *problemTimes) sinceWhen(key string) time.Time {
+// firstSeenAt returns when a problem first appeared, or the current time for a new problem.
+func (t *problemTimes) firstSeenAt(key string) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if since, ok := t.byProblem[key]; ok {
@@ -261,8 +263,8 @@ func (t *problemTimes) sinceWhen(key string) time.Time {
 	return time.Now()
 }
 
-// keepCurrent records the current problems and forgets all other problems.
-func (t *problemTimes) keepCurrent(current []problem.Problem) {
+// updateTimes records the current problems and forgets all other problems.
+func (t *problemTimes) updateTimes(current []problem.Problem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := t.byProblem
@@ -296,7 +298,7 @@ func (m *Monitor) Run(ctx context.Context) {
 // checkProblems finds the current problems, and shares and logs the changes.
 func (m *Monitor) checkProblems() {
 	all := append(m.findProblems(), m.memberClockProblems()...)
-	m.problemTimes.keepCurrent(all)
+	m.problemTimes.updateTimes(all)
 	m.reportProblems(all)
 	m.loggedProblems.logChanged(m.config.Logger, all, m.isLogged)
 }

@@ -16,13 +16,14 @@ import (
 // may need a moment to set its clock.
 const clockLogDelay = time.Minute
 
-// isLogged reports whether p belongs in the log now. Other parts of the node log most derived problems.
+// isLogged reports whether p should be logged now. It skips most problems of isDerived, because other
+// packages log them.
 func (m *Monitor) isLogged(p problem.Problem) bool {
-	hasLasted := time.Since(m.problemTimes.sinceWhen(problem.KeyOf(p))) >= clockLogDelay
+	hasLasted := time.Since(m.problemTimes.firstSeenAt(problem.KeyOf(p))) >= clockLogDelay
 	switch p.Code {
 	case problem.ClockWrong.Code, problem.ClocksDiffer.Code:
 		return hasLasted
-	case problem.MemberClockWrong.Code: // only while the local clock is confirmed
+	case problem.MemberClockWrong.Code: // only while most clocks agree with the local clock
 		isAlive := m.config.Members.Status(pki.Name(p.Nodes[0])) == members.StatusAlive
 		return hasLasted && isAlive && m.config.Clock.View().HasMajority()
 	case problem.NoKeeper.Code: // only while a rotation is due
@@ -71,7 +72,7 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem.Problem, isLog
 	})
 }
 
-// isContinuedBy reports whether p is the logged problem, or a problem that the logged problem has turned into.
+// isContinuedBy reports whether p is the logged problem or a later stage of it.
 func (l *loggedProblem) isContinuedBy(p problem.Problem) bool {
 	switch {
 	case problem.KeyOf(p) == problem.KeyOf(l.Problem):

@@ -18,10 +18,10 @@ func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 				lostCount+missed.Count
 		case missed.Count == 1:
 			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s",
-				missed.Name, missed.Principal, minuteText(missed.IssuedAt))), expiredCount+1
+				missed.Name, missed.Principal, formatMinute(missed.IssuedAt))), expiredCount+1
 		default:
 			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s",
-				missed.Count, missed.Name, missed.Principal, minuteText(missed.IssuedAt)))
+				missed.Count, missed.Name, missed.Principal, formatMinute(missed.IssuedAt)))
 			expiredCount += missed.Count
 		}
 	}
@@ -41,8 +41,7 @@ func missedEventsText(count uint64) string {
 	return fmt.Sprintf("%d events", count)
 }
 
-// joinLatestFirst joins the last five entries of a list in reverse order and appends the number of omitted
-// entries.
+// joinLatestFirst joins the last five entries of a list in reverse order and appends the number of omitted entries.
 func joinLatestFirst(all []string) string {
 	const most = 5
 	var some []string

@@ -11,12 +11,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat K16: members that run the first release do not check whether the issuer of a certificate is revoked.
-// An attacker with a keeper's issuing key can add a host through these members, even after the keeper's
-// eviction.
+// Threat K16: members that run the first release do not check whether the issuer of a certificate is revoked. An
+// attacker with a keeper's issuing key can add a host through these members, even after the keeper's eviction.
 
-// FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept, and these
-// members.
+// FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept,
+// and these members.
 func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 	for _, authority := range m.config.Trust.Authorities() {
 		name := string(authority.Name)

@@ -112,8 +112,8 @@ func (m *Monitor) networkProblems() []problem.Problem {
 	return all
 }
 
-// hasCommonAddressFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other
-// nodes.
+// hasCommonAddressFamily reports whether own has an address family, IPv4 or IPv6, in common with any of
+// the other nodes.
 func hasCommonAddressFamily(own *guard.Peer, others []*guard.Peer) bool {
 	families := make(map[bool]bool)
 	for _, endpoint := range own.Record.Endpoints {

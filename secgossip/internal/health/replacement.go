@@ -30,12 +30,12 @@ func (m *Monitor) NoteReplacement(by *guard.Peer) {
 	r.holder, r.reportedAt = by, time.Now()
 }
 
-// currentHolder returns the node that has taken over the name, or nil. letIn is when a member last accepted
-// this node. An acceptance after the report clears the replacement once replacedGrace has passed.
-func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
+// currentHolder returns the node that has taken over the name, or nil. acceptedAt is when a member last accepted
+// this node. If that was after the report, currentHolder drops the report once replacedGrace has passed.
+func (r *replacement) currentHolder(acceptedAt time.Time) *guard.Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.holder != nil && letIn.After(r.reportedAt) && time.Since(r.reportedAt) > replacedGrace {
+	if r.holder != nil && acceptedAt.After(r.reportedAt) && time.Since(r.reportedAt) > replacedGrace {
 		r.holder = nil
 	}
 	return r.holder

@@ -55,7 +55,8 @@ func (m *Monitor) ShutOut() *ShutOut {
 	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil &&
 		m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
-			problem.NameReissued.New(by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]), ErrReplaced,
+			problem.NameReissued.New(by.Name, formatMinute(issuedAt(by.Credential)), by.Record.Endpoints[0]),
+			ErrReplaced,
 		}
 	}
 	if isRefusedByAll(standing) || standing.IsDismissed && standing.LastAccepted.IsZero() {
@@ -94,7 +95,7 @@ func RevocationError(revocations []*epochs.VerifiedRevocation, own *pki.Credenti
 		done, found = "banned", problem.Banned
 	}
 	return &ShutOut{
-		found.New(done, revocation.Keeper, minuteText(revocation.IssuedAt),
+		found.New(done, revocation.Keeper, formatMinute(revocation.IssuedAt),
 			printableReason(revocation.Reason), reenrollHint(own), revocation.Name),
 		pki.ErrRevoked,
 	}
@@ -114,10 +115,10 @@ func printableReason(text string) string {
 func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	switch err := pki.CheckTime(own.NotBefore, own.NotAfter, now); {
 	case errors.Is(err, pki.ErrExpired):
-		renewableUntil := minuteText(own.NotAfter.Add(pki.ReturnTime))
-		return &ShutOut{problem.Expired.New(minuteText(own.NotAfter), renewableUntil, reenrollHint(own)), err}
+		renewableUntil := formatMinute(own.NotAfter.Add(pki.ReturnTime))
+		return &ShutOut{problem.Expired.New(formatMinute(own.NotAfter), renewableUntil, reenrollHint(own)), err}
 	case errors.Is(err, pki.ErrNotYetValid):
-		return &ShutOut{problem.NotYetValid.New(minuteText(own.NotBefore), minuteText(now)), err}
+		return &ShutOut{problem.NotYetValid.New(formatMinute(own.NotBefore), formatMinute(now)), err}
 	}
 	return nil
 }

@@ -13,8 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// trustListReminderPeriod is how long after a trust list a keeper reminds the operator of its invitations and evictions
-// that the list has cancelled.
+// trustListReminderPeriod is how long a keeper reports the invitations and evictions that a trust list has cancelled.
 const trustListReminderPeriod = 7 * 24 * time.Hour
 
 // UnlistedError returns an error if a trust list has invalidated the credential own, and nil otherwise.
@@ -22,7 +21,7 @@ func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	if trust.CheckListed(own) == nil {
 		return nil
 	}
-	return &ShutOut{problem.NotListed.New(minuteText(trust.MarkedSince()), reenrollHint(own)), pki.ErrNotListed}
+	return &ShutOut{problem.NotListed.New(formatMinute(trust.MarkedSince()), reenrollHint(own)), pki.ErrNotListed}
 }
 
 // trustListProblems returns problems for members that ignore the trust list, and for this keeper's statements
@@ -39,15 +38,16 @@ func (m *Monitor) trustListProblems() (all []problem.Problem) {
 		return all
 	}
 	records := m.config.FirstSeen.Records()
-	if ended := slices.Concat(m.endedInvitations(records, marked), m.endedEvictions(records)); len(ended) > 0 {
+	ended := slices.Concat(m.describeEndedInvitations(records, marked), m.describeEndedEvictions(records))
+	if len(ended) > 0 {
 		all = append(all, problem.StatementsEnded.New(strings.Join(ended[:min(len(ended), 8)], ", ")))
 	}
 	return all
 }
 
-// endedInvitations describes the identities that this keeper enrolled after the root key had signed the trust list,
-// and that were not invited again.
-func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) (names []string) {
+// describeEndedInvitations describes the identities that this keeper enrolled after the root key had signed
+// the trust list, and that were not invited again.
+func (m *Monitor) describeEndedInvitations(records firstseen.Records, marked time.Time) (names []string) {
 	var own []cose.KeyID
 	for _, authority := range m.config.Trust.Authorities() {
 		if authority.Class == "issuer" && authority.Name == m.config.Name {
@@ -69,9 +69,9 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 	return names
 }
 
-// endedEvictions describes the evictions by this keeper that the trust list has cancelled, so that the evicted
+// describeEndedEvictions describes the evictions by this keeper that the trust list has cancelled, so that the evicted
 // nodes are valid again.
-func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
+func (m *Monitor) describeEndedEvictions(records firstseen.Records) (names []string) {
 	for i, revocation := range records.Revocations {
 		if revocation.EndedBy != m.config.Trust.ListMark() || revocation.Keeper != m.config.Name ||
 			revocation.Kind != pki.KindNode || records.IsRepetition(i) {

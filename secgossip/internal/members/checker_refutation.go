@@ -22,12 +22,11 @@ type refutation struct {
 }
 
 const (
-	// suspicionAnswerInterval is the minimum time between two answers to one member. Members repeat a suspicion once a
-	// second.
+	// suspicionAnswerInterval is the minimum time between two answers to one member. Members repeat a
+	// suspicion once a second.
 	suspicionAnswerInterval = time.Second / 2
 
-	// refuteTimeout is how long memberlist may take to send a refutation. It normally needs one gossip
-	// interval.
+	// refuteTimeout is how long memberlist may take to send a refutation. It normally needs one gossip interval.
 	refuteTimeout = 3 * reminderInterval / 2
 )
 
@@ -49,7 +48,7 @@ func (c *Checker) answerSuspicions(from *guard.Peer, messages []guard.Message) {
 		if m.Kind != guard.Suspect || pki.Name(m.Node) != c.config.Name {
 			continue
 		}
-		answer, due := c.refutation.answerTo(from.Name, m, time.Now())
+		answer, due := c.refutation.answerSuspicion(from.Name, m, time.Now())
 		if due {
 			c.sendMessage(from, answer)
 		} else {
@@ -58,9 +57,10 @@ func (c *Checker) answerSuspicions(from *guard.Peer, messages []guard.Message) {
 	}
 }
 
-// answerTo returns the answer to an outdated suspicion, unless the member was answered recently. For a
-// current suspicion it starts the timeout of checkOverdue, because memberlist sends that refutation.
-func (r *refutation) answerTo(from pki.Name, m guard.Message, now time.Time) (answer guard.Message, due bool) {
+// answerSuspicion handles a suspicion of this node. If the suspicion is outdated, it returns the alive
+// message to send, at a limited rate. Otherwise memberlist sends the refutation, and answerSuspicion starts
+// the timeout of checkRefutation.
+func (r *refutation) answerSuspicion(from pki.Name, m guard.Message, now time.Time) (answer guard.Message, due bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m.Incarnation >= r.aliveMessage.Incarnation {
@@ -73,12 +73,12 @@ func (r *refutation) answerTo(from pki.Name, m guard.Message, now time.Time) (an
 	return r.aliveMessage, r.answerRate.Allow(from, now)
 }
 
-// checkOverdue reports whether memberlist has sent no refutation within refuteTimeout (overdue), or still has
+// checkRefutation reports whether memberlist has sent no refutation within refuteTimeout (overdue), or still has
 // time for it (open).
 //
 // Under load, memberlist's queue can drop one of two messages of equal length, even before it was sent.
 // memberlist does not refute the same suspicion again.
-func (r *refutation) checkOverdue(now time.Time) (overdue, open bool) {
+func (r *refutation) checkRefutation(now time.Time) (overdue, open bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {

@@ -41,8 +41,7 @@ const (
 	maxReminders     = 4
 	reminderInterval = time.Second
 
-	// suspicionLifetime is the time after which an unrefuted suspicion is removed, and so counts as new
-	// again.
+	// suspicionLifetime is the time after which an unrefuted suspicion is removed, and so counts as new again.
 	suspicionLifetime = time.Minute
 
 	// suspicionFanout is the number of members that immediately receive a new suspicion or refutation.
@@ -145,7 +144,7 @@ func (c *Checker) Run(ctx context.Context) {
 		case <-c.wake:
 		}
 		for pending := true; pending && retry.Sleep(ctx, reminderInterval); {
-			overdue, open := c.refutation.checkOverdue(time.Now())
+			overdue, open := c.refutation.checkRefutation(time.Now())
 			if overdue {
 				c.config.LocalNode.RepeatAlive()
 			}
@@ -166,8 +165,7 @@ func (c *Checker) sendReminder(name pki.Name) {
 	}
 }
 
-// askToRefute asks a member for a signed alive message, after another member has reported it alive without
-// proof.
+// askToRefute asks a member for a signed alive message, after another member has reported it alive without proof.
 func (c *Checker) askToRefute(p *guard.Peer) {
 	if c.suspects.updateSuspicion(p.Name, guard.NewAliveRequest(p.Name, c.config.Name), false) {
 		c.sendReminder(p.Name)

@@ -33,8 +33,7 @@ const maxClockSampleAge = time.Hour
 // ClockView is the result of comparing this host's clock with the members' clocks.
 type ClockView struct {
 	// Offset is the median of all clocks, including this host's, minus this host's clock. With two middle
-	// values it is the value closer to zero, so that only a strict majority can mark the local clock as
-	// wrong.
+	// values it is the value closer to zero, so that only a strict majority can mark the local clock as wrong.
 	Offset time.Duration
 	// Furthest is the offset of the clock that differs most from this host's clock.
 	Furthest time.Duration
@@ -78,15 +77,14 @@ func (v ClockView) Verdict() string {
 	return "unknown"
 }
 
-// OffsetOf returns how far a member's clock is ahead of this host's, and whether the sample is younger than
-// maxClockSampleAge.
+// OffsetOf returns how far a member's clock is ahead of this host's, and whether the sample is
+// younger than maxClockSampleAge.
 func (c *Clock) OffsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
 	ahead, at := c.members.transport.ClockOffset(p)
 	return ahead, !at.IsZero() && time.Since(at) < maxClockSampleAge
 }
 
-// View compares the clocks now. It does not cache the result, because this host's clock can be set at any
-// time.
+// View compares the clocks now. It does not cache the result, because this host's clock can be set at any time.
 func (c *Clock) View() ClockView {
 	var ahead []time.Duration
 	for _, p := range c.members.Peers() {

@@ -33,8 +33,7 @@ type coordinates struct {
 
 func newCoordinates() *coordinates {
 	config := coordinate.DefaultConfig()
-	// Disable Serf's correction by recent estimation errors, because one lying member can inflate it to
-	// seconds.
+	// Disable Serf's correction by recent estimation errors, because one lying member can inflate it to seconds.
 	config.AdjustmentWindowSize = 0
 	client, err := coordinate.NewClient(config)
 	if err != nil {
@@ -43,8 +42,7 @@ func newCoordinates() *coordinates {
 	return &coordinates{client: client, claims: make(map[string]*Coordinate)}
 }
 
-// An encoded coordinate is a version byte and ten big-endian 64-bit floats: eight dimensions, error and
-// height.
+// An encoded coordinate is a version byte and ten big-endian 64-bit floats: eight dimensions, error and height.
 const (
 	coordinateVersion    = 1
 	coordinateDimensions = 8

@@ -21,7 +21,7 @@ var _ interface {
 func (l *List) NotifyJoin(m *memberlist.Node) {
 	l.recordStatus("member-join", StatusAlive, m)
 	if p := l.config.Roster.Get(pki.Name(m.Name)); p != nil && p.IsTemporary() {
-		pace.WakeLoop(l.reapRequests) // its record may be withheld
+		pace.WakeLoop(l.reapRequests) // syncs must include the host's record again
 	}
 }
 

@@ -26,8 +26,7 @@ type Roster interface {
 	IsKeeper(p *guard.Peer) bool
 	CheckAlive(name string, addr net.IP, port uint16) error
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
-	// Forget removes a node, and must cause a call of List.ForgetMember. So must the replacement of a node in
-	// a full roster.
+	// Forget removes a node. The roster must call List.ForgetMember for each node that it removes or displaces.
 	Forget(name pki.Name, now time.Time)
 	// Withhold sets the records that this node does not send in a sync.
 	Withhold(peers []*guard.Peer)

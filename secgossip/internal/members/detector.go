@@ -29,8 +29,8 @@ const delegateProtocol = 1
 // NewDetector returns a Detector that uses the timings in settings. Call Start to run it.
 func NewDetector(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
 
-// MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of up to 10
-// members.
+// MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of up
+// to 10 members.
 func (d *Detector) MaxSuspicionTimeout() time.Duration {
 	return time.Duration(d.settings.SuspicionMaxTimeoutMult*d.settings.SuspicionMult) * d.settings.ProbeInterval
 }
@@ -88,6 +88,5 @@ func (d *Detector) Close() error {
 	return d.list.Shutdown()
 }
 
-// Health returns memberlist's health score. It is 0 for a healthy node and grows when the node misses probe
-// deadlines.
+// Health returns memberlist's health score. It is 0 for a healthy node and grows when the node misses probe deadlines.
 func (d *Detector) Health() int { return d.list.GetHealthScore() }

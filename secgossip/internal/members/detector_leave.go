@@ -38,8 +38,8 @@ func (g *leaveGuard) noteLeaveStarted() {
 	}
 }
 
-// waitUntilShutdownSafe waits until memberlist may be shut down. The context of leaveMemberlist must already be
-// canceled.
+// waitUntilShutdownSafe waits until memberlist may be shut down. The context of leaveMemberlist must
+// already be canceled.
 func (g *leaveGuard) waitUntilShutdownSafe() {
 	g.leaveMu.Lock()
 	defer g.leaveMu.Unlock()

@@ -5,9 +5,8 @@ import (
 	"syscall"
 )
 
-// unstableAddresses returns the IPv6 addresses of this host that are unsuitable for a record: temporary
-// privacy addresses (RFC 8981), deprecated addresses, and addresses that have not passed duplicate address
-// detection.
+// unstableAddresses returns the IPv6 addresses of this host that are unsuitable for a record: temporary privacy
+// addresses (RFC 8981), deprecated addresses, and addresses that have not passed duplicate address detection.
 func unstableAddresses() map[netip.Addr]bool {
 	all := make(map[netip.Addr]bool)
 	table, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET6)

@@ -11,17 +11,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// If this host was off for weeks, the saved records contain expired certificates, and the roster rejects
-// them. The nodes may have renewed their certificates and still use the same addresses. The Finder therefore
-// tries these former addresses, and also the former addresses of this node, which another member may have
-// now.
+// If this host was off for weeks, the saved records contain expired certificates, and the roster rejects them.
+// The nodes may have renewed their certificates and still use the same addresses. The Finder therefore tries
+// these former addresses, and also the former addresses of this node, which another member may have now.
 
 const (
 	// maxFormerAddressPause is the maximum pause between two attempts to find a member at former addresses.
 	maxFormerAddressPause = time.Minute
 
-	// formerAddressesPerAttempt is the maximum number of former addresses per attempt, because each address may take
-	// seconds.
+	// formerAddressesPerAttempt is the maximum number of former addresses per attempt, because each address
+	// may take seconds.
 	formerAddressesPerAttempt = 4
 )
 
@@ -31,9 +30,10 @@ func isUnverified(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
 }
 
-// admitExpiredRecord accepts the record of a node whose certificate has expired while the node was away. The node can
-// still renew its certificate and return, so it counts as a member that is down. If the certificate expired at least
-// pki.ReturnTime ago, or the roster has a record with that name, admitExpiredRecord returns the error expired.
+// admitExpiredRecord accepts the record of a node whose certificate has expired while the node was away. The
+// node can still renew its certificate and return, so it counts as a member that is down. If the certificate
+// expired at least pki.ReturnTime ago, or the roster has a record with that name, admitExpiredRecord returns
+// its argument `expired`.
 func (l *List) admitExpiredRecord(raw []byte, expired error) error {
 	r, err := wire.ParseRecord(raw)
 	if err != nil || l.config.Roster.Get(pki.Name(r.Name)) != nil {

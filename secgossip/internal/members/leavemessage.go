@@ -62,7 +62,7 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	sum := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(l.removals.byNode)) {
 		if l.isLongAbsent(l.config.Roster.Get(pki.Name(name))) {
-			continue // new members lack its record, so their digests would always differ
+			continue // new members lack this host's record, so the digests would always differ
 		}
 		raw := l.removals.byNode[name].raw
 		sum.Write(raw)

@@ -42,7 +42,7 @@ type LocalRecord struct {
 	boot          [wire.BootSize]byte // boot nonce for the next record; new in each run and after RequestNewBootNonce
 	credential    []byte              // credential for the next record
 	endpoints     []netip.AddrPort    // endpoints for the next record
-	isTemporary   bool                // mark for the next record; see FollowTags
+	isTemporary   bool                // whether the next record marks this host as temporary; see FollowTags
 	sequenceFloor uint64              // the next record must have a higher sequence
 	record        wire.Record         // record in force, which the roster has accepted
 	raw           []byte              // signed encoding of the record in force
@@ -63,7 +63,7 @@ type LocalRecordConfig struct {
 
 	Roster    Roster
 	Announcer Announcer
-	Transport Transport // receives each new boot nonce that has come into force
+	Transport Transport // receives the boot nonce of each record that changes it
 }
 
 // NewBootNonce returns the boot nonce for a new run of a node.
@@ -213,8 +213,7 @@ func (r *LocalRecord) Leave() error {
 	return r.publishAbove(0)
 }
 
-// SignLeaveMessage returns the signed declaration that this node leaves permanently. Leave must be called
-// first.
+// SignLeaveMessage returns the signed declaration that this node leaves permanently. Leave must be called first.
 func (r *LocalRecord) SignLeaveMessage() ([]byte, error) {
 	r.mu.Lock()
 	last := r.record.Sequence
@@ -226,8 +225,7 @@ func (r *LocalRecord) SignLeaveMessage() ([]byte, error) {
 // IsLeaving reports whether Leave was called.
 func (r *LocalRecord) IsLeaving() bool { return r.isLeaving.Load() }
 
-// publishAndAnnounce signs a record and announces it. If the announcement fails, the next sync spreads the
-// record.
+// publishAndAnnounce signs a record and announces it. If the announcement fails, the next sync spreads the record.
 func (r *LocalRecord) publishAndAnnounce() error {
 	if err := r.publishAbove(0); err != nil {
 		return err
@@ -317,8 +315,7 @@ func (r *LocalRecord) Endpoint() netip.AddrPort {
 // Key returns the Ed25519 public key of this node.
 func (r *LocalRecord) Key() [32]byte { return r.config.Key() }
 
-// Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will
-// have.
+// Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will have.
 func (r *LocalRecord) Boot() [wire.BootSize]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -107,7 +107,7 @@ func (l *List) Targets(
 		if m.Name == string(l.config.Name) {
 			tags = l.OwnTags()
 		}
-		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.lacksTagsOfAbsent(pki.Name(m.Name))
+		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.hasAbsentWithUnknownTags(pki.Name(m.Name))
 		switch {
 		case m.Status.IsLive():
 			alive[m.Name] = true

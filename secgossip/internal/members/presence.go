@@ -34,9 +34,8 @@ const (
 	recordSettleTime = 2 * time.Second
 )
 
-// ExpectKnownNodes lists all unrevoked nodes of the roster as members, because they are known from an earlier
-// run. memberlist forgets its members at a restart, and ignores gossip about failed members that it does not
-// know.
+// ExpectKnownNodes lists all unrevoked nodes of the roster as members, because they are known from an earlier run.
+// memberlist forgets its members at a restart, and ignores gossip about failed members that it does not know.
 func (l *List) ExpectKnownNodes() {
 	for _, p := range l.config.Roster.Peers() {
 		if p.Name != l.config.Name && !l.config.Roster.IsRevoked(p) {
@@ -132,8 +131,8 @@ func (l *List) reportLongAbsence(p *guard.Peer) {
 	}
 }
 
-// isGone reports whether a node has left for good, was removed or has vanished. A node that left before this node
-// saw it also counts as gone, because only its record is known here.
+// isGone reports whether a node has left for good, was removed or has vanished. This includes a node that
+// left before this node saw it.
 func (l *List) isGone(name pki.Name) bool {
 	member, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
 	return member.isGone || !member.isMember() && p != nil && p.Record.IsLeaving || l.hasVanished(p)

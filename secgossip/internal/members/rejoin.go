@@ -49,8 +49,7 @@ const (
 	// ten seconds after a node returns.
 	RejoinInterval = 2 * time.Second
 
-	// recentPacketAge is how long a packet counts as evidence that its sender is running. It covers two
-	// attempts.
+	// recentPacketAge is how long a packet counts as evidence that its sender is running. It covers two attempts.
 	recentPacketAge = 2 * RejoinInterval
 
 	// rejoinStagger is the delay between the attempts of a starting node, so that unreachable nodes do not
@@ -101,7 +100,7 @@ func (f *Finder) Run(ctx context.Context) {
 			// After pki.ReturnTime, the other nodes can no longer renew their expired certificates, so stop trying.
 			if f.isAlone() && time.Since(begin) < pki.ReturnTime {
 				f.retryUnverifiedRecords()
-				f.startAttemptIfFree(func() bool { return f.reachAny(f.sampleFormerAddresses()) })
+				f.startAttemptIfFree(func() bool { return f.joinThroughAny(f.sampleFormerAddresses()) })
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
@@ -159,8 +158,8 @@ func (f *Finder) startAttemptIfFree(reach func() bool) {
 	}
 }
 
-// startJoinAttempt calls reach in a goroutine and signals a success on reached. The caller must have put a token into
-// attemptSlots.
+// startJoinAttempt calls reach in a goroutine and signals a success on reached. The caller must have put a
+// token into attemptSlots.
 func (f *Finder) startJoinAttempt(reach func() bool, reached chan<- struct{}) {
 	f.tasks.Go(func() {
 		defer func() { <-f.attemptSlots }()
@@ -243,11 +242,11 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	if endpoint, ok := f.members.transport.ReassignedEndpoint(p); ok {
 		reassigned = append(reassigned, endpoint)
 	}
-	return f.reachAny(append(reassigned, f.sampleFormerAddresses()...))
+	return f.joinThroughAny(append(reassigned, f.sampleFormerAddresses()...))
 }
 
-// reachAny tries to join through each address, and reports whether it found a member that was absent.
-func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
+// joinThroughAny tries to join through each address, and reports whether it found a member that was absent.
+func (f *Finder) joinThroughAny(addresses []netip.AddrPort) bool {
 	for _, endpoint := range addresses {
 		if f.isLiveEndpoint(endpoint) {
 			continue

@@ -44,7 +44,7 @@ func (f *Finder) loadTags() error {
 func (f *Finder) saveTagsLocked(names []pki.Name) {
 	all := []memberTags{}
 	for _, name := range names {
-		if tags := f.members.lastTags(name); tags != nil && name != f.config.Name {
+		if tags := f.members.lastKnownTags(name); tags != nil && name != f.config.Name {
 			all = append(all, memberTags{Name: name, Tags: append([]byte{}, EncodeTags(tags)...)})
 		}
 	}

@@ -22,11 +22,11 @@ func TestTagsOfMembersAreKnownAfterACrash(t *testing.T) {
 	if err := after.Load(); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := restored.list.lastTags("b"), c.list.lastTags("b"); !maps.Equal(got, want) {
+	if got, want := restored.list.lastKnownTags("b"), c.list.lastKnownTags("b"); !maps.Equal(got, want) {
 		t.Errorf("b has the tags %v, want %v", got, want)
 	}
 	for _, name := range []pki.Name{"a", "d", "e"} { // a has its own file, d is no member, and e has no tags
-		if got := restored.list.lastTags(name); len(got) != 0 {
+		if got := restored.list.lastKnownTags(name); len(got) != 0 {
 			t.Errorf("%s has the tags %v, want none", name, got)
 		}
 	}
@@ -40,7 +40,7 @@ func TestDeletedTagsStayDeletedAfterARestart(t *testing.T) {
 	c.list.restoreTags("b", nil)
 	before.Save()
 	after, restored := newTestFinder(folder, "b")
-	if err := after.Load(); err != nil || len(restored.list.lastTags("b")) != 0 {
-		t.Errorf("got %v and %v, want no tags", restored.list.lastTags("b"), err)
+	if err := after.Load(); err != nil || len(restored.list.lastKnownTags("b")) != 0 {
+		t.Errorf("got %v and %v, want no tags", restored.list.lastKnownTags("b"), err)
 	}
 }

@@ -31,8 +31,7 @@ const (
 	fetchRetryMax = time.Minute
 )
 
-// recordTags stores the tags from a member's memberlist metadata, and requests a download if they are
-// incomplete.
+// recordTags stores the tags from a member's memberlist metadata, and requests a download if they are incomplete.
 func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
 		l.states.setTags(m.Name, l.config.Tags.CurrentTags(), tagsReference{})
@@ -59,18 +58,18 @@ func (s *states) setTags(name string, tags map[string]string, whole tagsReferenc
 	return member.hasPartialTags
 }
 
-// lastTags returns the last known tags of a member. It returns nil if this node has not received all of them. The
+// lastKnownTags returns the last known tags of a member. It returns nil if this node has not received all of them. The
 // caller must not modify them.
-func (l *List) lastTags(name pki.Name) map[string]string {
+func (l *List) lastKnownTags(name pki.Name) map[string]string {
 	if member := l.states.copyState(string(name)); !member.hasPartialTags {
 		return member.tags
 	}
 	return nil
 }
 
-// lacksTagsOfAbsent reports whether another node is not alive, and this node has not received all of its tags.
-func (l *List) lacksTagsOfAbsent(name pki.Name) bool {
-	return name != l.config.Name && l.Status(name) != StatusAlive && l.lastTags(name) == nil
+// hasAbsentWithUnknownTags reports whether another node is not alive, and this node has not received all of its tags.
+func (l *List) hasAbsentWithUnknownTags(name pki.Name) bool {
+	return name != l.config.Name && l.Status(name) != StatusAlive && l.lastKnownTags(name) == nil
 }
 
 // restoreTags stores the tags that a member had in an earlier run of this node. They are valid until
@@ -96,8 +95,7 @@ func (s *states) completeTags(name string, whole tagsReference, all map[string]s
 	return true
 }
 
-// incompleteTags returns the live members whose full tags must be fetched, with the digest and size of these
-// tags.
+// incompleteTags returns the live members whose full tags must be fetched, with the digest and size of these tags.
 func (s *states) incompleteTags() map[string]tagsReference {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,8 +7,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// A temporary host may end at any time, as in an autoscaling group. The operator marks such a host with a tag. The host
-// repeats the mark in its record, because members learn the tags only of live hosts. Protocol 3.9.
+// A temporary host may disappear at any time, as in an autoscaling group. The operator marks such a host with
+// a tag. The host copies the mark into its record, because members learn only the tags of live hosts.
+// Protocol 3.9.
 
 // TemporaryTag is the name of the tag that marks a host as temporary, if its value is yes or true.
 const TemporaryTag = "secgossip.temporary"

@@ -95,9 +95,9 @@ const scanInterval = time.Second
 // errJournalFull is returned if events arrive faster than they expire. It wraps ErrBusy.
 var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 
-// OpenJournal reads the journal at path, and rewrites the file if it is damaged. If path is empty, the journal is in
-// memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and leaves the file
-// unchanged.
+// OpenJournal reads the journal at path, and rewrites the file if it is damaged. If path is empty, the
+// journal is in memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and
+// leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j := &Journal{
 		path: path, cluster: cluster, acceptedEvents: make(map[Key]int64),
@@ -155,7 +155,7 @@ func (j *Journal) StartTime(now time.Time) time.Time {
 	defer j.mu.Unlock()
 	j.updateCompleteSinceLocked(now)
 	if !j.isNew && now.Sub(j.completeSince) >= maxEventLife {
-		return time.Time{} // the journal keeps the time, because the clock may be ahead
+		return time.Time{} // completeSince is not cleared, because the clock may be ahead
 	}
 	return j.completeSince
 }
@@ -288,8 +288,8 @@ func (j *Journal) Len() int {
 	return len(j.acceptedEvents)
 }
 
-// dropExpiredLocked drops expired events from memory, at most once per scanInterval. The file shrinks at its next
-// rewrite.
+// dropExpiredLocked drops expired events from memory, at most once per scanInterval. The file shrinks at
+// its next rewrite.
 func (j *Journal) dropExpiredLocked(now time.Time) {
 	if since := now.Sub(j.lastScan); since >= 0 && since < scanInterval {
 		return

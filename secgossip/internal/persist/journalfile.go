@@ -20,8 +20,8 @@ import (
 
 // This file reads, rewrites and appends to the journal file.
 
-// loadEntries reads the file into memory, and returns the number of damaged entries. The file is reusable if it is
-// intact, its entry with sinceKey needs no correction, and at least half of its entries are events.
+// loadEntries reads the file into memory, and returns the number of damaged entries. isReusable is false if the
+// file needs a rewrite: it is missing, damaged, too large, mostly obsolete, or has a start time in the future.
 func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -44,7 +44,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 				damaged++
 			}
 			dropEarliestExpiring(j.acceptedEvents, maxJournalEvents)
-			// Two entries are no events.
+			// The owner entry and the entry with sinceKey are not events.
 			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournalEvents
 			return damaged, damaged == 0 && len(entry) == 0 && isSinceCurrent && isMostlyLive, nil
 		}
@@ -54,8 +54,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 		key, expires, ok := parseEntry(entry)
 		switch {
 		case !ok && [EntrySize]byte(entry) == [EntrySize]byte{}:
-			// After a power cut, some file systems leave zeros in place of the unsynced entries of
-			// AcceptWithoutSync.
+			// After a power cut, some file systems leave zeros in place of the unsynced entries of AcceptWithoutSync.
 		case !ok:
 			// The event of a damaged entry is unknown, so all events from before this run must be rejected.
 			// See StartTime.
@@ -77,7 +76,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			}
 		case expires.After(now):
 			j.acceptedEvents[key] = expires.UnixMilli()
-		case key != j.ownerKey(): // not the dummy entry of Probe
+		case key != j.ownerKey(): // an expired event; the dummy entry of Probe has the owner key
 			j.unindexedEvents = append(j.unindexedEvents, storedEntry{key, expires.UnixMilli()})
 		}
 		if total > 0 && total%maxJournalEvents == 0 { // limits memory

@@ -87,8 +87,7 @@ func (w *WriteFailures) List() map[string]string {
 	return all
 }
 
-// Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has
-// failed.
+// Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has failed.
 func (w *WriteFailures) Remedy() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

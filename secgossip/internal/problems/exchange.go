@@ -184,7 +184,8 @@ func problemsOfReport(r wire.HealthReport, now time.Time) (list []problem.Proble
 	if r.OmittedCount > 0 {
 		more := problem.MoreProblems.New(r.OmittedCount)
 		more.Nodes, more.Since = nodes, now
-		// Older agents also count omitted advice. They omit the least urgent problems.
+		// Older agents include advice in OmittedCount. The list is sorted by urgency, so only advice can
+		// follow advice.
 		if len(list) > 0 && list[len(list)-1].Severity == problem.Advice {
 			more.Severity = problem.Advice
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// Severity and Kind have these names in the recorded API of package secgossip.
+// These aliases exist because the released API of package secgossip refers to the types by these names.
 type (
 	Severity = problem.Severity
 	Kind     = problem.Kind

@@ -25,8 +25,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Exchange accepts and gossips queries, sends the replies of this node, and collects replies for local
-// clients.
+// Exchange accepts and gossips queries, sends the replies of this node, and collects replies for local clients.
 type Exchange struct {
 	config    Config
 	logger    *slog.Logger

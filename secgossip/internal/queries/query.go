@@ -9,8 +9,7 @@ import (
 // another client's query.
 type ID [16]byte
 
-// Query is a verified query. Every node that accepts it has checked the signature, token, grant and validity
-// period.
+// Query is a verified query. Every node that accepts it has checked the signature, token, grant and validity period.
 type Query struct {
 	ID        ID
 	Name      string
@@ -33,8 +32,7 @@ type Query struct {
 	Issuer     [16]byte
 	TokenBegin time.Time
 
-	// Punctuated reports whether the name or a grant of the client contains ':' or '@', which older members
-	// reject.
+	// Punctuated reports whether the name or a grant of the client contains ':' or '@', which older members reject.
 	Punctuated bool
 
 	// For reports whether the query is addressed to a node with this name and these tags.
@@ -48,15 +46,13 @@ type Query struct {
 	Decline func() error
 }
 
-// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this
-// node.
+// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this node.
 var ErrNoQuery = errors.New("no such query waits for an answer")
 
 // ErrOrigin is returned if a client submits a query that names another node as its origin.
 var ErrOrigin = errors.New("query was signed for submission at another node")
 
-// refusal wraps an error that queries share with events, such as persist.ErrDuplicate, in a message about
-// queries.
+// refusal wraps an error that queries share with events, such as persist.ErrDuplicate, in a message about queries.
 type refusal struct {
 	text string
 	kind error

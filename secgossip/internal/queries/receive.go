@@ -18,8 +18,7 @@ const (
 	// three seconds, it allows more than 1,000 queries per second.
 	maxAccepted = 4096
 
-	// maxAcceptedPerClient is the share of maxAccepted for one client, so that other clients always have
-	// room.
+	// maxAcceptedPerClient is the share of maxAccepted for one client, so that other clients always have room.
 	maxAcceptedPerClient = maxAccepted / 2
 
 	// incomingQueueSize is the maximum number of decrypted queries and replies that wait for verification. A
@@ -62,8 +61,8 @@ func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byt
 	}
 }
 
-// receiveLoop processes queued queries and replies. While queries are tracked, it also calls expireAndResend
-// periodically.
+// receiveLoop processes queued queries and replies. While queries are tracked, it also
+// calls expireAndResend periodically.
 func (x *Exchange) receiveLoop() {
 	var tick <-chan time.Time // nil while no query is tracked
 	for isIdle := false; ; {
@@ -108,7 +107,7 @@ func (x *Exchange) expireAndResend(now time.Time) bool {
 	var open []*acceptedQuery
 	x.mu.Lock()
 	for _, h := range x.acceptedQueries {
-		// A held query would use the client's share for minutes after its answer.
+		// Drop a held query once it is answered. Otherwise it would count toward the client's limit for minutes.
 		isFinished := isHeld(h.query) && h.query.Relay == 0 && h.hasSentAnswer && len(h.unconfirmedReplies) == 0
 		if isFinished || now.After(h.query.Deadline) {
 			x.forgetLocked(h)
@@ -211,8 +210,7 @@ func (x *Exchange) recordQuery(query Query) (bool, error) {
 	return true, nil
 }
 
-// trackQuery tracks a query until its deadline. It returns false if the total limit or the client's share is
-// reached.
+// trackQuery tracks a query until its deadline. It returns false if the total limit or the client's share is reached.
 func (x *Exchange) trackQuery(h *acceptedQuery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -227,7 +225,7 @@ func (x *Exchange) trackQuery(h *acceptedQuery) bool {
 	return true
 }
 
-// forgetQuery undoes remember. It does nothing if remember found an existing entry for the query.
+// forgetQuery undoes trackQuery. It does nothing if trackQuery found an existing entry for the query.
 func (x *Exchange) forgetQuery(h *acceptedQuery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -65,8 +65,7 @@ func (x *Exchange) Answer(id ID, payload []byte) error {
 	return x.sendFinalReply(id, reply.Answer, payload)
 }
 
-// NoAnswer replies that this node has no answer to a query, so that the origin stops waiting. The error is
-// ErrNoQuery.
+// NoAnswer replies that this node has no answer to a query, so that the origin stops waiting. The error is ErrNoQuery.
 func (x *Exchange) NoAnswer(id ID) error { return x.sendFinalReply(id, reply.Nothing, nil) }
 
 // SendFailureReply replies that this node has no answer to a query because a handler failed. reason describes the
@@ -133,8 +132,7 @@ func (x *Exchange) sendFinalReply(id ID, kind reply.Kind, payload []byte) error 
 	return nil
 }
 
-// sendOwnReply signs and sends a reply. The reply is resent until the origin confirms it or the deadline
-// passes.
+// sendOwnReply signs and sends a reply. The reply is resent until the origin confirms it or the deadline passes.
 func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byte) {
 	raw, err := reply.Sign(x.config.SigningKey, x.config.Cluster, reply.Reply{
 		Query: h.query.ID, Node: string(x.config.Name), Kind: kind, Payload: payload,

@@ -9,16 +9,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A trust list cancels all earlier revocations, because the attacker may have signed them. But the operator may have
-// ordered some of them through the stolen keeper, and only the operator can recognize these. So a plan names each
-// revocation whose end readmits a name.
+// A trust list cancels all earlier revocations, because the attacker may have signed them. But the operator
+// may have ordered some of them through the stolen keeper, and only the operator can recognize these. So a
+// plan lists each cancelled revocation that lets a node or name return.
 
-// Cancellation is a ban that a trust list ends, or the eviction of a node that returns.
+// Cancellation is a ban or eviction that the trust list cancels, so that its subject can return.
 type Cancellation struct {
 	Kind     pki.Kind
 	Name     pki.Name
 	IsBan    bool
-	IsKeeper bool      // a keeper returns
+	IsKeeper bool      // the node that returns is a keeper
 	Since    time.Time // when this host first learned of the revocation
 	Keeper   pki.Name  // the keeper that signed the revocation
 	Reason   string    // chosen by the signer; empty if this host has no record of the reason
@@ -37,9 +37,9 @@ func (p *planner) findCancellations() {
 		}
 		isReadmitted := false
 		for _, n := range p.nodes {
-			if n.isRevokedBy(&r) && (n.isStaying || p.returnsByItself(n)) {
-				cancellation.Kind, cancellation.Name, cancellation.IsKeeper, isReadmitted = n.Kind,
-					n.Name, n.isKeeper(), true
+			if n.isRevokedBy(&r) && (n.isStaying || p.canRenewItself(n)) {
+				cancellation.Kind, cancellation.Name, cancellation.IsKeeper = n.Kind, n.Name, n.isKeeper()
+				isReadmitted = true
 				p.noteUndecided(n)
 			}
 		}
@@ -66,16 +66,16 @@ func (p *planner) isBannedAgain(r *firstseen.Revocation) bool {
 	})
 }
 
-// returnsByItself reports whether a keeper that is not on the list keeps its issuing key, and so can renew its own
-// certificate.
-func (p *planner) returnsByItself(n *node) bool {
+// canRenewItself reports whether a keeper that is not on the list keeps its issuing key, and so can renew
+// its own certificate.
+func (p *planner) canRenewItself(n *node) bool {
 	return n.isKeeper() && slices.ContainsFunc(p.issuers(), func(issuer pki.Description) bool {
 		return n.isSignedByOwnIssuer(issuer) && !p.hasEnded(issuer.Key) && !p.hasEnded(n.credential.SigningKey)
 	})
 }
 
-// noteUndecided adds an evicted keeper that would return to Plan.Undecided, unless the operator has named the keeper
-// now or has accepted its return with the earlier list.
+// noteUndecided adds a returning evicted keeper to Plan.Undecided. It skips a keeper that Theft.Stay names,
+// or that the earlier trust list has already readmitted.
 func (p *planner) noteUndecided(n *node) {
 	isBack := p.IsCorrection && !n.isRevokedSinceList(p.records) &&
 		p.trust.CheckListed(n.credential) == nil

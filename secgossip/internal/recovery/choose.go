@@ -56,8 +56,8 @@ func (p *planner) wasMember(n *node) bool {
 	return counts && wasKnown && !p.trust.HasEnded(n.credential.SigningKey)
 }
 
-// exclude keeps the nodes with a name of Theft.Without out. The root key also evicts the name, so that a later
-// correction of the list does not readmit it.
+// exclude marks the nodes with a name from Theft.Without as excluded. It also adds an eviction by the root
+// key, so that a later correction of the list does not readmit the name.
 func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
 	chosen := members[name]
 	switch {
@@ -95,8 +95,8 @@ func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
 	return nil
 }
 
-// findNamed returns the node for NAME or NAME=KEY. If several nodes have that name, it prefers the member at
-// Theft.Since.
+// findNamed returns the node for NAME or NAME=KEY. If several nodes have that name, it prefers the
+// member at Theft.Since.
 func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, error) {
 	name, prefix, _ := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "=")
 	if pki.Name(name) == p.Name && !p.IsCorrection {
@@ -177,8 +177,8 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 	}
 }
 
-// wasVoided reports whether the eviction of a keeper was invalid at Theft.Since, because the root key had evicted its
-// signer. The root key repeats all other revocations of that signer.
+// wasVoided reports whether r evicts a keeper, but had no effect at Theft.Since because the root key had evicted
+// r's signer. The other revocations of that signer stay in effect, because the root key signs them again.
 func (p *planner) wasVoided(r *firstseen.Revocation) bool {
 	isOfKeeper := func(n *node) bool { return n.isKeeper() && n.isRevokedBy(r) }
 	evictsSigner := func(other firstseen.Revocation) bool {

@@ -33,16 +33,17 @@ func (p *planner) invalidateStolenNode() error {
 		})
 	}
 	if p.IsCorrection {
-		p.listedAt = p.findFirstList(stolen)
+		p.listedAt = p.findFirstListTime(stolen)
 		eviction.IssuedBefore = p.listedAt // a later host may have the same name
 	}
 	p.EndsClients, p.Evictions = !p.IsCorrection, append(p.Evictions, eviction)
 	return nil
 }
 
-// findFirstList returns the time of the list that has ended the stolen node, which may be nil. The root key has
-// evicted the node with that list. Without a record of that eviction, the result is the time of the current list.
-func (p *planner) findFirstList(stolen *node) time.Time {
+// findFirstListTime returns the time of the trust list that first excluded the stolen node. It reads that time
+// from the root key's eviction of the node. If stolen is nil or no such eviction is recorded, it returns the
+// time of the current list.
+func (p *planner) findFirstListTime(stolen *node) time.Time {
 	first := p.trust.MarkedSince()
 	if stolen == nil || stolen.EndedBy == (pki.ListMark{}) || stolen.EndedBy == p.trust.ListMark() {
 		return first

@@ -1,5 +1,5 @@
-// Package recovery decides which nodes stay in the cluster after the theft of a keeper. A keeper is a host that issues
-// certificates.
+// Package recovery decides which nodes stay in the cluster after the theft of a keeper. A keeper is a host
+// that issues certificates.
 //
 // NewPlan compares the time that the operator names with the records of this host (package firstseen). The Plan
 // holds the trust list for the root key to sign, and the identities that the list invalidates. The plan uses the
@@ -74,7 +74,7 @@ type planner struct {
 	records firstseen.Records
 	now     time.Time
 
-	listedAt  time.Time              // in a correction, the time of the first trust list for this theft
+	listedAt  time.Time              // when the first trust list for this theft was signed; only in a correction
 	nodes     []*node                // known nodes, oldest first
 	evictions []firstseen.Revocation // trusted revocations; see findEvictions
 	isHonest  []bool                 // for each of records.Revocations, whether it is trusted
@@ -128,8 +128,9 @@ func (p *planner) isRecordRelevant(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }
 
-// isInvitedAfterList reports whether a node was invited after the first trust list for this theft. The mark shows
-// that only until a later list ends a further key. From then on, the records and the time of issue decide.
+// isInvitedAfterList reports whether a node was invited after the first trust list for this theft. The list
+// mark in the credential proves that, but the mark changes if a later list invalidates another key. So a node
+// also counts if it was both issued and first seen after the first list.
 func (p *planner) isInvitedAfterList(n *node) bool {
 	isLater := n.FirstSeenAt().After(p.listedAt) && !n.issueTime().Before(p.listedAt) &&
 		!p.trust.SignerRevoked(n.credential.Signer())

@@ -16,8 +16,8 @@ type SafeValue struct {
 	Client string    // the client that set the value
 	Since  time.Time // when this host first stored the value
 
-	// EvictedBy is the stolen keeper or another untrusted keeper, if that keeper has evicted the client. Either the
-	// operator or the attacker has ordered that eviction, so the value needs a check.
+	// EvictedBy names the untrusted keeper that has evicted the client, if any. The attacker or the operator
+	// may have ordered that eviction, so the operator must check the value.
 	EvictedBy pki.Name
 }
 

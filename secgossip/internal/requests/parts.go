@@ -13,8 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A member behind NAT cannot accept streams, so it sends payloads in parts, one part per packet. Protocol
-// 5.14.
+// A member behind NAT cannot accept streams, so it sends payloads in parts, one part per packet. Protocol 5.14.
 
 const (
 	// dialGrace is how long Pull waits for a stream to open before it also requests the payload in packets.
@@ -59,8 +58,7 @@ func (p *partsPulls) registerPull(key partsKey) (parts chan wire.Part, ok bool) 
 	return p.byKey[key], true
 }
 
-// partsAtOnce is the maximum number of parts per request. It equals the number of bits in
-// wire.PartsRequest.Bitmap.
+// partsAtOnce is the maximum number of parts per request. It equals the number of bits in wire.PartsRequest.Bitmap.
 const partsAtOnce = 16
 
 func (p *partsPulls) unregisterPull(key partsKey) {
@@ -130,8 +128,8 @@ func newPartialPayload(size int) *partialPayload {
 	return &partialPayload{make([]byte, size), make([]bool, (size+wire.PartSize-1)/wire.PartSize)}
 }
 
-// missingFrom returns a bitmap of the missing parts among the partsAtOnce parts from number first, for
-// wire.PartsRequest.
+// missingFrom returns a bitmap of the missing parts among the partsAtOnce parts from number
+// first, for wire.PartsRequest.
 func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 	for i, have := range p.hasPart[first:min(first+partsAtOnce, len(p.hasPart))] {
 		if !have {
@@ -162,8 +160,7 @@ func (p *partialPayload) receiveParts(
 	return took, hasArrived, nil
 }
 
-// storePart stores a part if it is new and has the expected number and length. It reports whether it stored the
-// part.
+// storePart stores a part if it is new and has the expected number and length. It reports whether it stored the part.
 func (p *partialPayload) storePart(part wire.Part) bool {
 	number, offset := int(part.Number), int(part.Number)*wire.PartSize
 	if number >= len(p.hasPart) || p.hasPart[number] || len(part.Content) != min(wire.PartSize, len(p.content)-offset) {

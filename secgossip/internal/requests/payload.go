@@ -30,8 +30,7 @@ const (
 var errPayloadMismatch = errors.New("payload does not match its digest or size")
 
 // Pull fetches the payload with the given digest and size from a member. It takes at most payloadTimeout and
-// at most twice size in memory. It returns a wire.Refusal if the member lacks the payload or has no free
-// slot.
+// at most twice size in memory. It returns a wire.Refusal if the member lacks the payload or has no free slot.
 func (s *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 	defer cancel()

@@ -46,10 +46,11 @@ func (s *Service) Release(member *guard.Peer) string {
 	return ""
 }
 
-// FetchReleases asks the live members whose version is unknown, and forgets the nodes that are not in all. It waits
-// for the answers until ctx ends. The requests then continue in the background.
+// FetchReleases asks the live members whose version is unknown. It drops the stored versions of nodes that
+// the argument `all` does not list. It waits for the answers until ctx ends. The requests then continue in
+// the background.
 func (s *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive func(pki.Name) bool) {
-	due := s.releases.takeDue(all, isLive)
+	due := s.releases.takeDueMembers(all, isLive)
 	if len(due) == 0 {
 		return
 	}
@@ -61,7 +62,7 @@ func (s *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive f
 		for member, known := range due {
 			free <- struct{}{}
 			asking.Go(func() {
-				s.askRelease(ctx, member, known)
+				s.requestRelease(ctx, member, known)
 				<-free
 			})
 		}
@@ -75,8 +76,8 @@ func (s *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive f
 	}
 }
 
-// takeDue returns the members that need a request now, and records the time of that request.
-func (k *knownReleases) takeDue(all []*guard.Peer, isLive func(pki.Name) bool) map[*guard.Peer]*knownRelease {
+// takeDueMembers returns the members that need a request now, and records the time of that request.
+func (k *knownReleases) takeDueMembers(all []*guard.Peer, isLive func(pki.Name) bool) map[*guard.Peer]*knownRelease {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	due, kept := make(map[*guard.Peer]*knownRelease), make(map[pki.Name]*knownRelease)
@@ -97,8 +98,9 @@ func (k *knownReleases) takeDue(all []*guard.Peer, isLive func(pki.Name) bool) m
 	return due
 }
 
-// askRelease stores the answer of a member in known. It ignores errors, because the version is only shown to operators.
-func (s *Service) askRelease(ctx context.Context, member *guard.Peer, known *knownRelease) {
+// requestRelease stores the answer of a member in known. It ignores errors, because the version is only
+// shown to operators.
+func (s *Service) requestRelease(ctx context.Context, member *guard.Peer, known *knownRelease) {
 	_ = s.config.Transport.WithStream(ctx, member, wire.PurposeRelease, frameTimeout, func(conn net.Conn) error {
 		_, body, err := wire.ReadFrame(conn, wire.FrameRelease)
 		if err != nil {

@@ -89,8 +89,7 @@ func (in *Inbox[P]) releaseScratch(s *scratch) {
 // decryptHeader returns the epoch whose key decrypts the header of a datagram, and that header. The epoch is
 // nil if no key fits.
 //
-// A wrong epoch's key fits by chance for about one datagram in 2^35. That datagram is lost, which is
-// harmless.
+// A wrong epoch's key fits by chance for about one datagram in 2^35. That datagram is lost, which is harmless.
 func (in *Inbox[P]) decryptHeader(scratch *scratch, datagram []byte) (*inboxEpoch[P], wire.Header) {
 	for _, epoch := range *in.epochs.Load() {
 		epoch.headerCipher.Decrypt(scratch.header[:], datagram[:wire.HeaderSize])

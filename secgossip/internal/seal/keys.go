@@ -101,8 +101,7 @@ func deriveChain(
 	return c, [wire.HintSize]byte(out[chainSize:]), nil
 }
 
-// A chain derives the successive traffic keys of one direction. Earlier keys cannot be derived from its
-// state.
+// A chain derives the successive traffic keys of one direction. Earlier keys cannot be derived from its state.
 type chain struct {
 	secret   *[chainSize]byte // secret of the next generation; a pointer, so that fmt does not print it
 	keyCount uint64           // number of keys derived so far

@@ -7,8 +7,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A Receiver decrypts the datagrams of one peer in one epoch, and rejects replays. It is used through an
-// Inbox.
+// A Receiver decrypts the datagrams of one peer in one epoch, and rejects replays. It is used through an Inbox.
 type Receiver struct {
 	cluster          [32]byte
 	epoch            uint64
@@ -35,8 +34,7 @@ func NewReceiver(
 }
 
 // keyLocked returns the key for a counter that has passed the replay check, or nil. It derives later
-// generations on demand. It discards no earlier key, because any member can forge a header with a high
-// counter.
+// generations on demand. It discards no earlier key, because any member can forge a header with a high counter.
 func (r *Receiver) keyLocked(counter uint64) cipher.AEAD {
 	for r.chain.keyCount <= generationOf(counter) {
 		key, err := r.chain.nextKey()
@@ -83,8 +81,7 @@ func (r *Receiver) openDatagram(scratch *scratch, datagram []byte, counter uint6
 	return payload, Accepted
 }
 
-// scratch is the working memory for opening one datagram. It is reused, so that dropped datagrams cause no
-// allocation.
+// scratch is the working memory for opening one datagram. It is reused, so that dropped datagrams cause no allocation.
 type scratch struct {
 	plaintext [wire.MaxDatagram]byte // first field, so that AES blocks are aligned with cache lines
 	header    [wire.HeaderSize]byte

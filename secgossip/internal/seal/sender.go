@@ -35,8 +35,7 @@ type Sender struct {
 	nonce   [nonceSize]byte // a field, because a local variable would escape to the heap
 }
 
-// NewSender returns the sender from self to peer. shared is their 32-byte X25519 shared secret, which is not
-// retained.
+// NewSender returns the sender from self to peer. shared is their 32-byte X25519 shared secret, which is not retained.
 func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Sender, error) {
 	headerCipher, err := newHeaderCipher(secret, cluster, epoch, peer.Key)
 	if err != nil {

@@ -42,7 +42,8 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 // cannot be stored, for example on a full disk, does not end the sync either. The node continues with the
 // epochs that it has.
 func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) error {
-	// A new epoch confirms an eviction, and the end of a sync confirms a trust list.
+	// Apply revocations first. A keeper takes the new epoch as proof that this host enforces an eviction, and
+	// the end of the sync as proof for a trust list.
 	if err := t.parts.Owner.ApplyRevocations(); err != nil {
 		return fmt.Errorf("applying revocations: %w", err)
 	}

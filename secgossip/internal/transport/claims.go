@@ -9,9 +9,8 @@ import (
 )
 
 // claimsSync is the part of a sync in which two members exchange signed claims, the evidence for memberlist's
-// push/pull. The members compare digests first, and send claims only if the digests differ. If both
-// understand leave messages, they also exchange the removals of members that are permanently gone. Protocol
-// 7.4.
+// push/pull. The members compare digests first, and send claims only if the digests differ. If both understand
+// leave messages, they also exchange the removals of members that are permanently gone. Protocol 7.4.
 type claimsSync struct {
 	*Transport
 	conn             net.Conn
@@ -48,8 +47,7 @@ func versionOf(boot [wire.BootSize]byte) wire.Version { return wire.Record{Boot:
 // hasDifference reports whether the digests of the two sides differ. It is valid after readClaims.
 func (s *claimsSync) hasDifference() bool { return s.isEnabled && s.localDigest != s.peerDigest }
 
-// sendClaims sends the local digest. If all is true, it also sends the claims or removals whose digest
-// differs.
+// sendClaims sends the local digest. If all is true, it also sends the claims or removals whose digest differs.
 func (s *claimsSync) sendClaims(all bool) error {
 	if !s.isEnabled {
 		return nil

@@ -13,8 +13,7 @@ type clockReading struct {
 	readAt   time.Duration // Transport.uptime at the moment of the reading
 }
 
-// uptime returns the monotonic time since the transport was created, plus the time that the host was
-// suspended.
+// uptime returns the monotonic time since the transport was created, plus the time that the host was suspended.
 func (t *Transport) uptime() time.Duration {
 	return t.now().Sub(t.startTime) + t.suspendedTime()
 }

@@ -241,8 +241,7 @@ func (t *Transport) drainFallbackQueue(p *session) {
 	}
 }
 
-// writeFallbackPacket writes one packet to an open connection. If all open connections fail, it dials a new
-// connection.
+// writeFallbackPacket writes one packet to an open connection. If all open connections fail, it dials a new connection.
 func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet wire.FallbackPacket) error {
 	for ; stream != nil; stream = p.fallback.dropFailedStream(stream) {
 		if stream.writePacket(packet, t.now()) == nil {
@@ -346,8 +345,7 @@ func (t *Transport) readFallback(p *session, stream *fallbackConn) {
 	}
 }
 
-// handleFallbackPacket parses a packet from a fallback connection and passes it to the same handlers as a
-// datagram.
+// handleFallbackPacket parses a packet from a fallback connection and passes it to the same handlers as a datagram.
 func (t *Transport) handleFallbackPacket(p *session, body []byte) error {
 	packet, err := wire.ParseFallbackPacket(body)
 	if err != nil {

@@ -17,8 +17,7 @@ import (
 // that reach both then forward their packets. Protocol 5.13.
 
 const (
-	// maxForwarders is the number of members that are asked to forward a packet if no working forwarder is
-	// known.
+	// maxForwarders is the number of members that are asked to forward a packet if no working forwarder is known.
 	maxForwarders = 3
 
 	// forwarderLifetime is how long a member counts as a working forwarder after it has forwarded a packet
@@ -135,8 +134,7 @@ func (t *Transport) pickForwarders(p *session) (all []*session) {
 	return append(public, private[:min(len(private), maxForwarders-len(public))]...)
 }
 
-// sendDirectly sends a packet by UDP or by an open fallback connection. If neither works, it drops the
-// packet.
+// sendDirectly sends a packet by UDP or by an open fallback connection. If neither works, it drops the packet.
 func (t *Transport) sendDirectly(p *session, kind wire.PacketType, payload []byte) {
 	switch {
 	case !t.markPathUsed(p):

@@ -91,8 +91,8 @@ func (t *Transport) registerOwnHandlers() {
 	}
 }
 
-// dispatchPacket passes a decrypted payload to the handler for its type. Without a handler it returns
-// guard.ErrMalformed.
+// dispatchPacket passes a decrypted payload to the handler for its type. Without a handler
+// it returns guard.ErrMalformed.
 func (t *Transport) dispatchPacket(from *guard.Peer, kind wire.PacketType, payload []byte) error {
 	if handle := t.handlers[kind]; handle != nil {
 		return handle(from, kind, payload)

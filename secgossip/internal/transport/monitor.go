@@ -16,8 +16,8 @@ import (
 // challenge arrives, the earlier responses were probably lost.
 const fallbackAnswerTry = 3
 
-// maxChallengesPerSecond is the maximum number of challenges in one second (40 KB). It matters if many paths are new at
-// once.
+// maxChallengesPerSecond is the maximum number of challenges in one second (40 KB). It matters if many paths
+// are new at once.
 const maxChallengesPerSecond = 32
 
 // credentialCheckInterval is the time between two checks of all peers' credentials for expiry and revocation.

@@ -26,14 +26,13 @@ type PacketConn = interface {
 
 // Host is the Network that uses the sockets of the operating system.
 type Host struct {
-	// SourceAddr is the source address for a dial that gets no answer from the default source address. See
-	// sockets.DialFrom.
+	// SourceAddr is the source address for a dial that gets no answer from the default source
+	// address. See sockets.DialFrom.
 	SourceAddr netip.Addr
 }
 
-// receiveBuffer is the requested size of the kernel's UDP receive buffer in bytes. It holds about 1,800 full
-// datagrams, so that a burst of junk or a short CPU stall loses no packets. Linux limits the size to
-// net.core.rmem_max.
+// receiveBuffer is the requested size of the kernel's UDP receive buffer in bytes. It holds about 1,800 full datagrams,
+// so that a burst of junk or a short CPU stall loses no packets. Linux limits the size to net.core.rmem_max.
 const receiveBuffer = 4 << 20
 
 // ListenPacket opens a UDP socket.

@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Parts holds the parts of a node whose data the transport exchanges with peers. They send through the transport,
-// so they are created after it.
+// Parts holds the components of a node whose data the transport exchanges with peers. They need the transport
+// to send, so they are created later and registered with Connect.
 type Parts struct {
 	LocalNode   LocalNode
 	Removals    Removals
@@ -50,8 +50,8 @@ type LocalNode interface {
 	SignedRecord() []byte
 	// RefreshAddresses signs a new record if the addresses of this host have changed.
 	RefreshAddresses()
-	// RequestNewBootNonce is called when the clock has jumped ahead, as after a resume from a snapshot. It must not
-	// block.
+	// RequestNewBootNonce is called when the clock has jumped ahead, as after a resume from a snapshot. It
+	// must not block.
 	RequestNewBootNonce()
 }
 

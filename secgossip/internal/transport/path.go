@@ -139,8 +139,7 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 	case p.isConfirmed && !p.lastChallenge.IsZero():
 		return ago >= pathCheckInterval-challengeInterval/2, ago
 	}
-	// The caller's ticker may fire slightly early. A challenge that is almost due must not wait for the next
-	// tick.
+	// The caller's ticker may fire slightly early. A challenge that is almost due must not wait for the next tick.
 	if ago < wait-challengeInterval/2 {
 		return false, 0
 	}

@@ -33,8 +33,7 @@ func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *c
 }
 
 // preambleTargets returns the targets for which this node accepts a preamble: its name, the local address of
-// the connection, and its advertised endpoints. With port mapping, a dialler knows only an advertised
-// endpoint.
+// the connection, and its advertised endpoints. With port mapping, a dialler knows only an advertised endpoint.
 func (t *Transport) preambleTargets(local net.Addr) []wire.Target {
 	all := []wire.Target{wire.NodeTarget(string(t.config.Name))}
 	if tcp, ok := local.(*net.TCPAddr); ok {

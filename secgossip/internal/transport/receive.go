@@ -59,8 +59,7 @@ func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 	}
 }
 
-// recordReceived records the arrival of a packet by any route. It counts path checks separately from other
-// packets.
+// recordReceived records the arrival of a packet by any route. It counts path checks separately from other packets.
 func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 	p.lastPacket.Store(int64(t.now().Sub(t.startTime)))
 	switch kind {
@@ -71,8 +70,7 @@ func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 	}
 }
 
-// Deliver queues messages of a member for memberlist. If the queue is full, it drops the messages and returns
-// false.
+// Deliver queues messages of a member for memberlist. If the queue is full, it drops the messages and returns false.
 func (t *Transport) Deliver(from *guard.Peer, messages []guard.Message) bool {
 	select {
 	case t.packetCh <- &memberlist.Packet{

@@ -106,8 +106,7 @@ func helloVersion(hello wire.Hello) wire.Version {
 	return record.Version()
 }
 
-// sendRevocation sends a revoked node the proof of its revocation, after the handshake has returned
-// pki.ErrRevoked.
+// sendRevocation sends a revoked node the proof of its revocation, after the handshake has returned pki.ErrRevoked.
 func (t *Transport) sendRevocation(conn *tls.Conn, peer pki.Identity) {
 	if hello, err := receiveHello(conn); err == nil {
 		t.sendRefusalProof(conn, peer, hello, pki.ErrRevoked)

@@ -24,8 +24,8 @@ func (t *Transport) logRejectedTraffic() {
 	ticker := time.NewTicker(summaryInterval)
 	defer ticker.Stop()
 	var before map[string]uint64
-	var untimely uint64 // count of untimely preambles at the previous tick
-	var lately bool     // the previous minute had untimely preambles
+	var untimely uint64  // count of untimely preambles at the previous tick
+	var hadUntimely bool // the previous minute had untimely preambles
 	var loggedAt time.Time
 	for {
 		select {
@@ -39,8 +39,8 @@ func (t *Transport) logRejectedTraffic() {
 			if counts[name] <= before[name] { // the counters of other listeners may have been reset
 				continue
 			}
-			if more := counts[name] - before[name]; name != dropCounterName(seal.DropSender) ||
-				more > maxQuietSenderDrops {
+			more := counts[name] - before[name]
+			if name != dropCounterName(seal.DropSender) || more > maxQuietSenderDrops {
 				moved = append(moved, slog.Uint64(name, more))
 			}
 		}
@@ -52,15 +52,15 @@ func (t *Transport) logRejectedTraffic() {
 		// finds old preambles in its queue once. The warning is rate-limited, because an attacker can replay
 		// a preamble at any time.
 		preambles := t.counters.counts[preamblesUntimely].Load()
-		again := preambles > untimely
-		goesOn := again && lately
-		untimely, lately = preambles, again
+		hasUntimely := preambles > untimely
+		isPersistent := hasUntimely && hadUntimely
+		untimely, hadUntimely = preambles, hasUntimely
 		var ahead time.Duration
-		if goesOn {
+		if isPersistent {
 			ahead = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
 		}
 		t.acceptance.setClockOffset(ahead)
-		if goesOn && t.now().Sub(loggedAt) >= warningInterval {
+		if isPersistent && t.now().Sub(loggedAt) >= warningInterval {
 			loggedAt = t.now()
 			t.logger.Warn("connections with a wrong time refused: set the clock of this host, or of the node that cannot reach it; "+
 				"or an attacker replays an old connection", slog.Duration("offset", ahead))

@@ -14,8 +14,7 @@ import (
 // A node renews its certificate on a separate stream. After the sync, the node sends a request, and the
 // keeper sends the answer. Protocol 7.11.
 
-// Renew sends a request for a new certificate to a keeper and returns the answer. It takes at most
-// streamTimeout.
+// Renew sends a request for a new certificate to a keeper and returns the answer. It takes at most streamTimeout.
 func (t *Transport) Renew(ctx context.Context, keeper *guard.Peer, request []byte) (answer []byte, err error) {
 	err = t.WithStream(ctx, keeper, wire.PurposeRenewal, streamTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameRenewal, request)

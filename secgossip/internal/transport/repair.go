@@ -23,8 +23,7 @@ func (t *Transport) Repair(ctx context.Context, with *guard.Peer) error {
 	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil })
 }
 
-// sendSummary sends and returns the event summary of this node. It does nothing if the purpose includes no
-// repair.
+// sendSummary sends and returns the event summary of this node. It does nothing if the purpose includes no repair.
 func (t *Transport) sendSummary(conn net.Conn, purpose wire.Purpose) (wire.Summary, error) {
 	if !purpose.IncludesRepair() {
 		return wire.Summary{}, nil

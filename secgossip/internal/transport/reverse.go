@@ -23,7 +23,7 @@ const (
 	// reverseInterval is the time between two such requests.
 	reverseInterval = time.Second
 
-	// reverseRoundTrips is the number of round trips that a reversed stream needs, with a reserve.
+	// reverseRoundTrips is the number of round trips that a member needs to open a stream on request, plus a margin.
 	reverseRoundTrips = 10
 )
 
@@ -65,7 +65,7 @@ func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose 
 			if failed.err == nil || p.connects.Load() != connects {
 				return failed
 			}
-			// A firewall that rejects the connection needs one round trip for that.
+			// The failed dial took about one round trip if a firewall rejected it.
 			ask, giveUp = time.After(0), time.After(reverseInterval+reverseRoundTrips*t.now().Sub(begin))
 			dialled, ended = nil, ctx.Done()
 		case reversed := <-p.reversedStreams:
@@ -104,8 +104,9 @@ func (t *Transport) passReversedStream(conn *tls.Conn, member *guard.Peer) error
 	return nil
 }
 
-// handleReverse dials the member that has asked for a stream, and serves that stream. The stream counts as an incoming
-// stream of the member, so the same limits apply. A member causes one dial at a time, and a pause follows a failure.
+// handleReverse dials the member that has asked for a stream, and serves that stream. The stream counts as an
+// incoming stream of the member, so the same limits apply. It runs one dial per member at a time, and pauses
+// after a failure.
 func (t *Transport) handleReverse(from *guard.Peer, payload []byte) error {
 	if len(payload) > 0 {
 		return guard.ErrMalformed

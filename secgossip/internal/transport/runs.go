@@ -26,8 +26,8 @@ type lastUse struct {
 	epoch uint64
 }
 
-// stillUsed is the lastUse.epoch of a run whose keys are in use. It is higher than every epoch.
-const stillUsed = math.MaxUint64
+// epochOfActiveRun is the lastUse.epoch of a run whose keys are in use. It is higher than every epoch.
+const epochOfActiveRun = math.MaxUint64
 
 // maxRuns is the maximum number of recorded runs of one node (64 KiB). A node that crashes every four seconds
 // reaches it in about an hour. Its datagrams are then dropped until the next key rotation, but its streams
@@ -52,7 +52,7 @@ func (s *runSet) addRun(node pki.Name, party seal.Party) error {
 		return errTooManyRuns
 	}
 	s.counts[node]++
-	s.lastUses[party] = lastUse{node: node, epoch: stillUsed}
+	s.lastUses[party] = lastUse{node: node, epoch: epochOfActiveRun}
 	return nil
 }
 

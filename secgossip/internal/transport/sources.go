@@ -9,9 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// sources indexes the source addresses of members, so that a new connection is classified with one lookup.
-// For each node in the roster it holds the advertised addresses and the source of the last authenticated
-// traffic.
+// sources indexes the source addresses of members, so that a new connection is classified with one lookup. For
+// each node in the roster it holds the advertised addresses and the source of the last authenticated traffic.
 //
 // A malicious member can advertise the addresses of attackers. These attackers can then use the reserved
 // slots, at most slotsPerMemberSource for each source.
@@ -71,8 +70,7 @@ func (s *sources) forgetSource(name pki.Name) {
 	delete(s.members, name)
 }
 
-// recordSource stores the source of authenticated traffic from a node. It ignores nodes that are not in the
-// roster.
+// recordSource stores the source of authenticated traffic from a node. It ignores nodes that are not in the roster.
 func (s *sources) recordSource(name pki.Name, source netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// usedPaths lists the sessions whose paths are in use, so that the path check need not scan all peers each
-// second.
+// usedPaths lists the sessions whose paths are in use, so that the path check need not scan all peers each second.
 type usedPaths struct {
 	mu       sync.Mutex
 	sessions []*session

@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Hosts exchange at most wire.MaxValues names, so a Store moves its oldest unset values to an archive on disk. A host
-// that was off may still have a text for such a name. The archived value then replaces that text.
+// Hosts exchange at most wire.MaxValues names, so a Store moves its oldest unset values to an archive on disk. A
+// host that was off may still have an old text for such a name. The archive prevents that text from returning.
 
 // archiveFiles is the number of files of the archive. Each file holds wire.MaxValues names, so the archive holds
 // more than 50,000 names. The files are small, so that a change writes little and the archive needs no memory.

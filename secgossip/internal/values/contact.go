@@ -21,8 +21,8 @@ const (
 	minStragglerWait = 500 * time.Millisecond
 )
 
-// tryInTurn calls try for one member after the other, until a call returns true. The next call begins when a call has
-// failed, or after turnDelay. tryInTurn cancels the remaining calls, and waits for them.
+// tryInTurn calls try for each member in order, until a call returns true. The next call begins when a call
+// has failed, or after turnDelay. tryInTurn cancels the remaining calls, and waits for them.
 func tryInTurn(ctx context.Context, members []*guard.Peer, try func(context.Context, *guard.Peer) bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -46,11 +46,12 @@ func tryInTurn(ctx context.Context, members []*guard.Peer, try func(context.Cont
 	}
 }
 
-// syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It reports whether a
-// member has answered, or no member stores values.
+// syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It returns
+// true if a member has answered, or if no member stores values.
 //
-// Any answer is sufficient, but at startup the call prefers the answer of a keeper. After a sufficient answer, the
-// other members get as much time again. The call takes at most limit. Unfinished syncs continue in the background.
+// One answer is sufficient, but at startup the call waits for a keeper until all keepers have failed. After a
+// sufficient answer, it waits for the other members for the time that has elapsed so far. The call takes at
+// most limit. Unfinished syncs continue in the background.
 func (x *Exchange) syncWithKeepersAndSample(ctx context.Context, limit time.Duration) bool {
 	keepers := x.liveKeepers()
 	members := append(slices.DeleteFunc(x.pickMembers(fanout), x.isKeeper), keepers...)

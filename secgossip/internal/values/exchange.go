@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// announceInterval is the time between two digests to a random member while no value changes. A host without
-	// values waits for emptyAnnounceInterval, because most clusters of such hosts use no values.
+	// announceInterval is the time between two digests to a random member while no value changes. A host
+	// without values uses emptyAnnounceInterval, because its cluster probably uses no values.
 	announceInterval      = 5 * time.Second
 	emptyAnnounceInterval = 15 * time.Second
 
@@ -57,8 +57,8 @@ type Config struct {
 
 // Observer receives the changes of the stored values.
 type Observer interface {
-	// NoteValues receives each new value. It is also called without values when handlers may start or must stop. It
-	// must not block.
+	// NoteValues receives each new value. It is also called with an empty list when handlers may start or
+	// must stop. It must not block.
 	NoteValues(news []*Value)
 }
 
@@ -73,7 +73,7 @@ type Exchange struct {
 	changeCh   chan struct{}    // signals that the digest should be sent to members soon
 	startupCh  chan struct{}    // signals to syncAtStartup that a member or a value has changed
 	candidates chan *guard.Peer // holds a member whose digest differs
-	syncing    sync.Map         // set of the names of the candidates with a running sync
+	syncing    sync.Map         // set of the names of the members that syncCandidates is syncing with
 	pushed     chan [][]byte    // values from packets, each with its credential
 	lag        lag
 }

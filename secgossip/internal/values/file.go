@@ -29,8 +29,8 @@ func encodeFile(byName map[string]*Value) ([]byte, error) {
 	return wire.BatchValues.Append(nil, EncodeItems(sortByName(byName)...))
 }
 
-// Load reads the values of an earlier run. The trust lists must be loaded already. The errors are those of
-// persist.Folder.Load.
+// Load reads the values of an earlier run. The trust lists must be loaded already. The errors are
+// those of persist.Folder.Load.
 func (s *Store) Load() error {
 	defer s.removeInvalidated()
 	return s.files.Load(File, wire.MaxValuesBody, func(body []byte) error {

@@ -16,8 +16,8 @@ const (
 	// acceptWait limits how long a keeper waits for other members, before and after it signs a value.
 	acceptWait = 3 * time.Second
 
-	// renewBefore is how long before a keeper's issuer certificate expires another keeper signs that keeper's values
-	// again.
+	// renewBefore is the margin for renewals. If a keeper's issuer expires within it, another keeper signs
+	// the values again.
 	renewBefore = 30 * 24 * time.Hour
 )
 
@@ -49,7 +49,7 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	}
 	x.syncWithKeepersAndSample(ctx, wait)
 	x.renewSignatures()
-	// The sync takes seconds, and a keeper that was off learns of evictions in it.
+	// Check again, because the sync may have brought an eviction of the client.
 	if err := req.Token.CheckRevoked(x.config.Trust); err != nil {
 		return Result{}, fmt.Errorf("client %q was %w", req.Token.Subject, err)
 	}
@@ -69,7 +69,7 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if err != nil {
 		return Result{}, err
 	}
-	if stored != nil && stored.Number >= v.Number { // the id decides only between keepers that cannot reach each other
+	if stored != nil && stored.Number >= v.Number { // ids break ties only between keepers that cannot reach each other
 		return Result{CurrentValue: stored}, nil
 	}
 	former, isStored, err := x.config.Store.addOwnValue(v)
@@ -85,8 +85,8 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
 }
 
-// signValue signs a value with the key of this node. It fails if other hosts would refuse the value, for example because
-// this node is not a keeper or was evicted.
+// signValue signs a value with the key of this node. It fails if other hosts would refuse the value, for
+// example because this node is not a keeper or was evicted.
 func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
 	v.Keeper, v.IssuedAt = string(x.config.Name), issued
 	raw, err := wire.SignValue(x.config.SigningKey, x.config.Trust.Cluster(), v)
@@ -96,9 +96,9 @@ func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
 	return Verify(x.config.Trust, raw, x.config.LocalNode.Credential(), x.config.Clock.Cluster())
 }
 
-// renewSignatures signs stored values again if this node is a keeper and a new host would refuse them now or soon.
-// That happens if their keeper was evicted, or if the keeper's issuer was evicted, was replaced or expires. It also
-// happens if the keeper's clock was far ahead.
+// renewSignatures signs stored values again if a new host would refuse them now or soon. It does so only on a
+// keeper. A host refuses a value if its keeper was evicted or had a clock that was far ahead. It also refuses
+// the value if the keeper's issuer was evicted, was replaced or has expired.
 func (x *Exchange) renewSignatures() {
 	stored := x.config.Store.List()
 	if len(stored) == 0 {

@@ -27,8 +27,8 @@ func (l *lag) noteDifference(member pki.Name, now time.Time) {
 	l.last, l.member = now, member
 }
 
-// noteAgreement ends the lag if it was last noticed with this member. Another member may lack the same values as this
-// host, so an equal digest of that member proves nothing.
+// noteAgreement records that a member has the same digest as this host. It ends the lag only if that member
+// sent the last differing digest, because any other member may lack the same values as this host.
 func (l *lag) noteAgreement(member pki.Name) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -59,5 +59,6 @@ func (x *Exchange) storePushedValues(ctx context.Context) {
 	}
 }
 
-// announceAfterPush delays the first digests, because they would cause syncs with members that still store the value.
+// announceAfterPush sends the digest after a pause. Members that are still storing the pushed value would
+// otherwise start needless syncs.
 func (x *Exchange) announceAfterPush() { time.AfterFunc(spreadPause, x.announceSoon) }

@@ -59,8 +59,9 @@ func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.Publi
 	return x.askKeepers(ctx, request, req)
 }
 
-// askKeepers returns the answer of the first live keeper that serves a request. If that keeper has a later value,
-// askKeepers also waits for the keepers that already have the request. The client may sign again only if all refuse.
+// askKeepers passes a request to the live keepers in turn, and returns the first answer. If that keeper
+// refuses because it has a later value, askKeepers also waits for the other keepers that have received the
+// request. It returns the refusal only if they all refuse, because the client then signs a new request.
 func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.ValueChange) (Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -84,7 +85,7 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 		}
 		if err == nil {
 			if answers = append(answers, result); result.IsAccepted {
-				outcome = ErrUnconfirmed // counts only if an earlier answer has a later value
+				outcome = ErrUnconfirmed // matters only if the first answer was a refusal
 			}
 			return result.IsAccepted || awaited == 0
 		}
@@ -100,7 +101,8 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 	case len(answers) > 0 && (answers[0].IsAccepted || outcome == ErrNotSet):
 		return answers[0], nil
 	case len(answers) > 0:
-		// The client would sign again, and so undo a rollback of the value that a silent keeper may have accepted.
+		// Another keeper may have accepted the request, and the later value may be a rollback of it. Return
+		// an error, because after a refusal the client would sign again and undo that rollback.
 		reasons = append(reasons, "another client has set a later value")
 	case len(reasons) == 0:
 		return Result{}, fmt.Errorf("no keeper that stores values is alive: %w", ErrNotSet)
@@ -108,8 +110,8 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 	return Result{}, fmt.Errorf("%s; %w", strings.Join(reasons, "; "), outcome)
 }
 
-// askKeeper sends a request to a keeper and verifies the answer: the former value, if the request replaced one, and
-// the present value. It sends the request only if maySend returns true, and isSent reports that.
+// askKeeper sends a request to a keeper and verifies the answer, which has the current value and any replaced
+// value. It sends the request only if maySend returns true. isSent is the result of maySend.
 func (x *Exchange) askKeeper(
 	ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange, maySend func() bool,
 ) (result Result, isSent bool, err error) {

@@ -95,7 +95,7 @@ type change struct {
 // mergeResult is the result of Store.merge.
 type mergeResult struct {
 	changes     []change
-	corrections []*Value // archived values that replace texts of the other host
+	corrections []*Value // archived values that are newer than the other host's values
 	err         error    // errRefused if a value does not verify and is not stranded
 }
 
@@ -110,7 +110,7 @@ func (s *Store) merge(items [][]byte, now time.Time) (result mergeResult) {
 		if err != nil || former != nil && compareValues(signed, former.SignedValue) <= 0 {
 			continue
 		}
-		v, err := verifyOrStrand(s.trust, pair[0], pair[1], now)
+		v, err := verifyKeepingStranded(s.trust, pair[0], pair[1], now)
 		if v == nil {
 			s.files.Folder.Logger.Debug("value refused", slog.String("value", signed.Name), slog.Any("error", err))
 			result.err = errRefused

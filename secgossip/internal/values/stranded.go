@@ -6,9 +6,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A value is stranded if its keeper was evicted and no other keeper stores the value. New hosts refuse it. A keeper
-// cannot adopt it either, because the evicted key may have signed it after the eviction. So a client has to set it
-// again.
+// A value is stranded if its keeper was evicted and no other keeper stores the value. New hosts refuse it. A
+// keeper cannot adopt it either, because the evicted key may have signed it after the eviction. So a client
+// has to set it again.
 
 // noteStrandedLocked records a value that a member has sent, and that this host refuses only because of an eviction.
 func (s *Store) noteStrandedLocked(v *Value) {

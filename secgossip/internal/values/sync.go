@@ -22,7 +22,7 @@ import (
 //	Values      ->                  only if the listener lacks a value
 //	            <- Values           confirms the values
 
-// syncTimeout limits a sync. A sync takes up to 10 round trips, which must fit at 1 s each and with packet loss.
+// syncTimeout limits a sync. It allows 10 round trips of 1 s each, and retransmissions after packet loss.
 const syncTimeout = 30 * time.Second
 
 // errRefused is returned if a sync has finished, but a value of the member does not verify.
@@ -30,9 +30,9 @@ var errRefused = errors.New("a value does not verify")
 
 // syncWith opens a stream to a member and syncs the values.
 func (x *Exchange) syncWith(ctx context.Context, member *guard.Peer) error {
-	exchange := x.exchangeAll
+	exchange := x.exchangeAllValues
 	if member.Record.Version().HasFeature(wire.ValueIndex) {
-		exchange = x.exchangeMissing
+		exchange = x.exchangeMissingValues
 	}
 	err := x.config.Transport.WithStream(ctx, member, wire.PurposeValues, syncTimeout, exchange)
 	if err != nil {
@@ -41,8 +41,8 @@ func (x *Exchange) syncWith(ctx context.Context, member *guard.Peer) error {
 	return err
 }
 
-// exchangeAll is the dialler's side of a sync with a member of version 1.9, which reads no index.
-func (x *Exchange) exchangeAll(conn net.Conn) error {
+// exchangeAllValues is the dialler's side of a sync with a member of version 1.9, which reads no index.
+func (x *Exchange) exchangeAllValues(conn net.Conn) error {
 	if err := writeValues(conn, x.config.Store.List()...); err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func (x *Exchange) exchangeAll(conn net.Conn) error {
 	return cmp.Or(err, merged.err)
 }
 
-// exchangeMissing is the dialler's side of a sync.
-func (x *Exchange) exchangeMissing(conn net.Conn) error {
+// exchangeMissingValues is the dialler's side of a sync.
+func (x *Exchange) exchangeMissingValues(conn net.Conn) error {
 	if err := x.writeIndex(conn); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
 	case kind == wire.FrameValueRequest:
 		return x.serveRequest(conn, body)
 	case kind == wire.FrameValueIndex:
-		return x.serveMissing(conn, body)
+		return x.serveMissingValues(conn, body)
 	}
 	items, err := wire.BatchValues.Parse(body)
 	if err != nil {
@@ -93,8 +93,8 @@ func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
 	return writeValues(conn, append(merged.corrections, x.config.Store.List()...)...)
 }
 
-// serveMissing is the listener's side of exchangeMissing.
-func (x *Exchange) serveMissing(conn net.Conn, index []byte) error {
+// serveMissingValues is the listener's side of exchangeMissingValues.
+func (x *Exchange) serveMissingValues(conn net.Conn, index []byte) error {
 	if err := x.writeIndex(conn); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// maxAhead is how far the time of a signature may be ahead of the cluster's time.
+	// maxAhead is how far the time of a signature may be ahead of the cluster time.
 	maxAhead = 10 * 24 * time.Hour
 
 	// maxNumberAhead is how far the number of a value may be ahead of the cluster's time. Without a limit, one value
@@ -38,16 +38,16 @@ type Value struct {
 // Verify verifies a value and the credential of its keeper. It refuses the value if the keeper was evicted, or if a
 // trust list has invalidated the keeper or the client. It accepts the value of an evicted client: see IsClientRevoked.
 func Verify(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
-	v, err := verifyOrStrand(trust, raw, credential, now)
+	v, err := verifyKeepingStranded(trust, raw, credential, now)
 	if err != nil {
 		return nil, err
 	}
 	return v, nil
 }
 
-// verifyOrStrand implements Verify. If the signatures are correct, and only an eviction or a new root key has ended
-// the signer, it returns the value with the error.
-func verifyOrStrand(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
+// verifyKeepingStranded is like Verify, but returns a stranded value together with its error. Such a value has
+// correct signatures, but an eviction or a new root key has invalidated its signer.
+func verifyKeepingStranded(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
 	signed, err := wire.ParseValue(raw)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func verifyOrStrand(trust *pki.Trust, raw, credential []byte, now time.Time) (*V
 		return nil, fmt.Errorf("value: %w", pki.ErrNotListed)
 	case v.isKeeperRevoked(trust):
 		return v, fmt.Errorf("keeper %q of the value: %w", v.Keeper, pki.ErrRevoked)
-	case !trust.IsKeeper(keeper): // an ended key can write the role into the credential of a node that stays
+	case !trust.IsKeeper(keeper): // a stolen issuing key can give the keeper role to any node
 		return nil, fmt.Errorf("role of keeper %q of the value: %w", v.Keeper, pki.ErrNotListed)
 	}
 	return v, signerErr
@@ -126,8 +126,8 @@ func compareValues(a, b wire.SignedValue) int {
 		a.IssuedAt.Compare(b.IssuedAt), bytes.Compare(b.Digest[:], a.Digest[:]))
 }
 
-// EncodeItems returns values in the form in which hosts send them: each signed value, followed by its keeper's
-// credential.
+// EncodeItems returns values in the form in which hosts send them: each signed value, followed by
+// its keeper's credential.
 func EncodeItems(values ...*Value) (items [][]byte) {
 	for _, v := range values {
 		items = append(items, v.Raw, v.credential)

@@ -67,8 +67,7 @@ func (t PacketType) Batch() Batch { return packetBatches[t] }
 
 func (b Batch) String() string { return "batch of " + b.content }
 
-// Append appends items to dst as a batch of this kind. It returns ErrTooLarge if there are too many items or
-// bytes.
+// Append appends items to dst as a batch of this kind. It returns ErrTooLarge if there are too many items or bytes.
 func (b Batch) Append(dst []byte, items [][]byte) ([]byte, error) {
 	if len(items) < b.minItems {
 		return dst, fmt.Errorf("%v: no items", b)
@@ -89,8 +88,7 @@ func (b Batch) Append(dst []byte, items [][]byte) ([]byte, error) {
 	return out, nil
 }
 
-// Parse reads a batch of this kind. The items share the memory of body. Parse checks all limits before it
-// allocates.
+// Parse reads a batch of this kind. The items share the memory of body. Parse checks all limits before it allocates.
 func (b Batch) Parse(body []byte) ([][]byte, error) {
 	if len(body) > b.maxSize {
 		return nil, fmt.Errorf("%v: %d bytes, at most %d: %w", b, len(body), b.maxSize, ErrTooLarge)

@@ -35,8 +35,7 @@ type SignedClaim struct {
 // suspicionSize is the length of a signed suspicion in bytes.
 const suspicionSize = MaxClaim - TagsDigestSize + 8
 
-// The first byte of a claim is its type. Node records appear in the same lists, and begin with a different
-// byte.
+// The first byte of a claim is its type. Node records appear in the same lists, and begin with a different byte.
 const (
 	claimAlive   = 1
 	claimSuspect = 2

@@ -54,15 +54,15 @@ type healthBody struct {
 	Codes        []string        `cbor:"6,keyasint,omitempty"` // of the problems in List
 }
 
-// A SignedHealthReport is a parsed health report with its signature. It is not authentic until Verify
-// succeeds.
+// A SignedHealthReport is a parsed health report with its signature. It is not authentic until Verify succeeds.
 type SignedHealthReport struct {
 	HealthReport
 	SignedMessage
 }
 
 // SignHealthReport signs r with the node's key, for one cluster. It omits problems from the end of the list
-// until the report fits into MaxHealthReport. It does not count omitted advice, because receivers warn of the count.
+// until the report fits into MaxHealthReport. OmittedCount excludes advice, because receivers show that count
+// as a warning.
 func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]byte, error) {
 	for {
 		if err := r.checkHealthReport(); err != nil {

@@ -35,8 +35,7 @@ func (p Purpose) isKnownPurpose() bool {
 	return p >= PurposeGossip && p <= PurposeRelease
 }
 
-// IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets
-// instead.
+// IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets instead.
 func (p Purpose) IsReversible() bool {
 	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues ||
 		p == PurposeRelease
@@ -84,8 +83,7 @@ func (h Hello) Append(dst []byte) ([]byte, error) {
 	return append(dst, raw...), nil
 }
 
-// ParseHello reads the body of a FrameHello, without parsing the record. The result shares no memory with
-// body.
+// ParseHello reads the body of a FrameHello, without parsing the record. The result shares no memory with body.
 func ParseHello(body []byte) (Hello, error) {
 	if len(body) > MaxHello {
 		return Hello{}, fmt.Errorf("hello: %d bytes: %w", len(body), ErrTooLarge)

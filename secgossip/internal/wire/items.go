@@ -11,8 +11,8 @@ var (
 	errItemTruncated = errors.New("an item is truncated")
 )
 
-// appendItem appends a two-byte length and the item to dst. The item must not be empty or exceed the given limit in
-// bytes.
+// appendItem appends a two-byte length and the item to dst. The item must not be empty or exceed the given
+// limit in bytes.
 func appendItem(dst, item []byte, limit int) ([]byte, error) {
 	if len(item) == 0 {
 		return dst, errItemEmpty

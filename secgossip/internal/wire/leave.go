@@ -25,8 +25,7 @@ type leaveBody struct {
 	Sequence uint64 `cbor:"2,keyasint"`
 }
 
-// A SignedLeaveMessage is a parsed leave message with its signature. It is not authentic until Verify
-// succeeds.
+// A SignedLeaveMessage is a parsed leave message with its signature. It is not authentic until Verify succeeds.
 type SignedLeaveMessage struct {
 	LeaveMessage
 	SignedMessage

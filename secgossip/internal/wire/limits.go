@@ -2,8 +2,7 @@ package wire
 
 import "time"
 
-// The layout of a datagram. These values are part of the protocol, so both ends must agree on them. Protocol
-// 8.1.
+// The layout of a datagram. These values are part of the protocol, so both ends must agree on them. Protocol 8.1.
 const (
 	// MaxDatagram is the maximum size of a datagram in bytes, chosen to avoid fragmentation. Every IPv6 path
 	// supports packets of 1,280 bytes (RFC 8200, section 5). The IPv6 and UDP headers leave 1,232 bytes,
@@ -58,8 +57,7 @@ const (
 	StopAfter = 4 * RekeyAfter
 
 	// MaxEpochs is the maximum number of epochs that a node stores: the primary, its successor, its
-	// predecessor, and one more if two keepers act at once. A junk datagram costs one AES block for each
-	// epoch.
+	// predecessor, and one more if two keepers act at once. A junk datagram costs one AES block for each epoch.
 	MaxEpochs = 4
 
 	// MaxRemovedEpochs is the number of removed epochs that a node remembers, so that it never adds them
@@ -125,9 +123,8 @@ const (
 	OriginSignatureSize = 8 + 4 + 4 + 64
 	MaxOriginEvent      = OriginSignatureSize + MaxEventRaw
 
-	// SummaryEntrySize is the size of a SummaryEntry: key hint, run ID, sequence and bitmap.
-	// MaxSummaryEntries is the number of entries that fit into a packet after the range: (1182 - 16) / 24 =
-	// 48.
+	// SummaryEntrySize is the size of a SummaryEntry: key hint, run ID, sequence and bitmap. MaxSummaryEntries
+	// is the number of entries that fit into a packet after the range: (1182 - 16) / 24 = 48.
 	SummaryEntrySize  = 8 + 4 + 4 + 8
 	MaxSummaryEntries = (MaxPayload - 16) / SummaryEntrySize
 
@@ -146,8 +143,7 @@ const (
 	// ReplyAckSize is the size of a ReplyAck: a query id and the kind of the reply.
 	ReplyAckSize = QueryIDSize + 1
 
-	// QueryIDSize is the size of a query id, a truncated hash of the client's key and a value that the client
-	// chooses.
+	// QueryIDSize is the size of a query id, a truncated hash of the client's key and a value that the client chooses.
 	QueryIDSize = 16
 
 	// TagsDigestSize is half the size of a SHA-256. A collision takes 2^64 steps, and only helps a node to
@@ -196,9 +192,8 @@ const (
 	// 158 named revocations = 496.
 	MaxEpochStatement = 512
 
-	// SubjectSize is the size of the truncated hash of a revocation's subject. Among 1,024 subjects, hashes
-	// collide with a probability of 2^-109. RevocationsDigestSize is the size of the truncated digest of all
-	// revocations.
+	// SubjectSize is the size of the truncated hash of a revocation's subject. Among 1,024 subjects, hashes collide
+	// with a probability of 2^-109. RevocationsDigestSize is the size of the truncated digest of all revocations.
 	SubjectSize           = 16
 	RevocationsDigestSize = 16
 
@@ -268,14 +263,12 @@ const (
 	MaxRemovals = 1 << 20
 
 	// MaxIssuers is the maximum number of issuers in a cluster. MaxIssuer is the maximum size of an issuer's
-	// certificate in DER. A typical certificate has 500 bytes, and a certificate with the longest names has
-	// 700.
+	// certificate in DER. A typical certificate has 500 bytes, and a certificate with the longest names has 700.
 	MaxIssuers = 64
 	MaxIssuer  = 1024
 
-	// MaxStatements is the maximum number of epoch statements in one frame. The stored epochs need 12: install, use
-	// and remove for each of the MaxEpochs epochs. The remainder lets a node that was offline follow the chain of
-	// epochs.
+	// MaxStatements is the maximum number of epoch statements in one frame. The stored epochs need 12: install, use and
+	// remove for each of the MaxEpochs epochs. The remainder lets a node that was offline follow the chain of epochs.
 	MaxStatements = 64
 
 	// MaxStreamBytes limits the bytes that memberlist may read from one stream after the sync. 4,096 members
@@ -302,8 +295,7 @@ const (
 	// PayloadRequestSize is the size of a request for a payload, which is the payload's SHA-256.
 	PayloadRequestSize = 32
 
-	// SecretSize is the size of an epoch secret. SecretRequestSize is the size of an epoch number and a
-	// commitment.
+	// SecretSize is the size of an epoch secret. SecretRequestSize is the size of an epoch number and a commitment.
 	SecretSize        = 32
 	SecretRequestSize = 8 + 32
 
@@ -315,8 +307,7 @@ const (
 
 	// EnrollmentsRequestSize is the size of a request for enrollments, which is a digest.
 	EnrollmentsRequestSize = 32
-	// MaxEnrollments is the maximum size of a keeper's list of enrolled identities. It is enough for 8,000
-	// identities.
+	// MaxEnrollments is the maximum size of a keeper's list of enrolled identities. It is enough for 8,000 identities.
 	MaxEnrollments = 1 << 20
 
 	// MaxFallbackPacket is the maximum size of a packet on the TCP fallback: a type and a payload.
@@ -333,6 +324,5 @@ const (
 	PreambleTolerance = 2 * time.Minute
 )
 
-// maxUnixSeconds is 9999-12-31T23:59:59Z. Parsers reject later times, so that time arithmetic cannot
-// overflow.
+// maxUnixSeconds is 9999-12-31T23:59:59Z. Parsers reject later times, so that time arithmetic cannot overflow.
 const maxUnixSeconds = 253402300799

@@ -33,8 +33,7 @@ func OriginHint(key [32]byte) [8]byte {
 func RunID(boot [BootSize]byte) uint32 { return binary.BigEndian.Uint32(boot[:]) }
 
 // An OriginSequence is the position of an event in the sequence of its origin. The origin signs it together
-// with the event. The signature does not use COSE, because only 80 bytes of a datagram are free. Protocol
-// 5.2.
+// with the event. The signature does not use COSE, because only 80 bytes of a datagram are free. Protocol 5.2.
 type OriginSequence struct {
 	Origin
 	Sequence uint32
@@ -80,8 +79,8 @@ func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 	return m, nil
 }
 
-// Verify checks that key has made the origin signature for this event and cluster. Otherwise it returns
-// cose.ErrSignature.
+// Verify checks that key has made the origin signature for this event and cluster. Otherwise
+// it returns cose.ErrSignature.
 func (e OriginEvent) Verify(key [32]byte, cluster [32]byte) error {
 	if OriginHint(key) != e.Node {
 		return cose.ErrSignature

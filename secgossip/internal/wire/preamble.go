@@ -42,8 +42,8 @@ func EndpointTarget(endpoint netip.AddrPort) Target {
 	return binary.BigEndian.AppendUint16(append(Target{2}, addr[:]...), endpoint.Port())
 }
 
-// PortCheckTarget returns the target of a preamble that only checks whether the node with that name accepts
-// connections.
+// PortCheckTarget returns the target of a preamble that only checks whether the node with that
+// name accepts connections.
 func PortCheckTarget(name string) Target { return append(Target{3}, name...) }
 
 // NewPreamble returns a preamble for one target in one cluster at the time now. random must be fresh random bytes,
@@ -65,8 +65,7 @@ func (p Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
 	return right == 1
 }
 
-// ClockOffset returns how far the timestamp of p is ahead of now. The result is limited to 100 years in each
-// direction.
+// ClockOffset returns how far the timestamp of p is ahead of now. The result is limited to 100 years in each direction.
 func (p Preamble) ClockOffset(now time.Time) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	local := uint64(now.UnixMilli())

@@ -25,14 +25,14 @@ type Record struct {
 	IsLeaving  bool             // the node is leaving voluntarily; set in its last record
 }
 
-// temporaryMinor is the first minor version in which the lowest bit of a sequence marks a temporary host. Earlier
-// versions refuse a record with an additional field. Protocol 3.5.
+// temporaryMinor is the first minor version in which an odd sequence marks a temporary host. The mark is not
+// a separate field, because earlier versions refuse unknown fields. Protocol 3.5.
 const temporaryMinor = 10
 
 // IsTemporary reports whether the node has marked itself as a temporary host.
 func (r Record) IsTemporary() bool { return r.Version().Minor >= temporaryMinor && r.Sequence%2 == 1 }
 
-// MarkSequence returns the lowest sequence that is at least lowest, and has the mark of a temporary or permanent host.
+// MarkSequence rounds lowest up to an odd sequence for a temporary host, and to an even sequence otherwise.
 func MarkSequence(lowest uint64, isTemporary bool) uint64 {
 	if (lowest%2 == 1) != isTemporary {
 		return lowest + 1

@@ -9,8 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// SignedMessage holds the COSE_Sign1 envelope of a parsed record, epoch statement, revocation or other signed
-// message.
+// SignedMessage holds the COSE_Sign1 envelope of a parsed record, epoch statement, revocation or other signed message.
 type SignedMessage struct {
 	Raw    []byte   // copy of the encoded message
 	Digest [32]byte // SHA-256 of Raw
