@@ -1,10 +1,10 @@
-// Package agent starts an agent, which consists of two processes on Linux. The runner (package runner) may be root,
-// runs handlers and opens no network socket. The network process (package netprocess) has the node's keys and
-// the sockets, and drops all privileges that it does not need.
+// Package agent starts an agent, which consists of two processes on Linux. The runner (package runner) may be
+// root, runs handlers and opens no network socket. The network process (package netprocess) has the node's
+// keys and the sockets, and drops all privileges that it does not need.
 //
-// Run turns the calling process into the runner and starts the same executable as the network process. Become
-// is the entry point of that process, and main must call it first. Check validates a configuration without
-// starting an agent.
+// Run turns the calling process into the runner and starts the same executable as the network process.
+// RunIfChildProcess is the entry point of that process, and main must call it first. Check validates a
+// configuration without starting an agent.
 package agent
 
 import (

@@ -24,8 +24,8 @@ const (
 	otherDescriptors      = 32
 )
 
-// descriptorsNeeded returns the maximum number of descriptors that an agent with this many concurrent handler runs
-// uses.
+// descriptorsNeeded returns the maximum number of descriptors that an agent with this many concurrent
+// handler runs uses.
 func descriptorsNeeded(handlers int) uint64 {
 	return uint64(secgossip.Descriptors + rpc.MaxDescriptors +
 		metrics.MaxDescriptors + descriptorsPerHandler*handlers + otherDescriptors)

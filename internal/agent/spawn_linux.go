@@ -33,8 +33,7 @@ const timerSlack = time.Millisecond
 // runtime's function tables, which loads 4 MiB of the executable into memory.
 const noStackShrinkSetting = "GODEBUG=gcshrinkstackoff=1"
 
-// spawn starts this executable as the network process, which inherits the locks of the home and the state
-// directory.
+// spawn starts this executable as the network process, which inherits the locks of the home and the state directory.
 func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Network, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -56,8 +55,7 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 	started := make(chan outcome, 1)
 	exited := make(chan error, 1)
 	go func() {
-		// The kernel sends Pdeathsig when this thread ends, so the thread must live as long as the network
-		// process.
+		// The kernel sends Pdeathsig when this thread ends, so the thread must live as long as the network process.
 		runtime.LockOSThread()
 		// The network process and all of its threads inherit the timer slack of this thread.
 		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // a failure only costs CPU time

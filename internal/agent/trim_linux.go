@@ -33,8 +33,8 @@ const (
 // pageRange is a range of virtual addresses.
 type pageRange struct{ start, end uintptr }
 
-// listExecutableMappings returns the mappings of this program's code and constants that are identical to the executable
-// file.
+// listExecutableMappings returns the mappings of this program's code and constants that are identical to
+// the executable file.
 func listExecutableMappings() ([]pageRange, error) {
 	file, err := os.Readlink("/proc/self/exe")
 	if err != nil {
@@ -72,8 +72,7 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 	return list, lines.Err()
 }
 
-// startTrimming returns unused memory to the kernel after trimAfter, and then every trimEvery until stop is
-// called.
+// startTrimming returns unused memory to the kernel after trimAfter, and then every trimEvery until stop is called.
 func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of New, {2}
-// for the second argument, and so on. Write a Fix with [Do] or [Run]. The text of a fix also has a bare {} in the
-// place of each command.
+// Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of
+// New, {2} for the second argument, and so on. Build the Fix with [Do] or [Run]. In the text of a fix, {}
+// marks the position of each command.
 type Declaration struct {
 	Code     string // name for scripts and alerts, with a row in docs/troubleshooting.md; never change it
 	Severity Severity
@@ -17,11 +17,12 @@ type Declaration struct {
 	Cause    string
 	Fix      Fix
 
-	// Key identifies a problem whose text changes while it lasts. By default, another text is another problem.
+	// Key identifies a problem whose text changes while it lasts. If Key is empty, the text identifies the problem.
 	Key string
-	// IsUnshared keeps the problem out of gossip, because each host finds it by itself or cannot receive it.
+	// IsUnshared keeps the problem out of gossip, because other hosts detect it themselves or could not
+	// receive it.
 	IsUnshared bool
-	// IsUnanswered marks a problem that is only that members do not answer.
+	// IsUnanswered is true if the only symptom is that members do not answer.
 	IsUnanswered bool
 }
 
@@ -37,9 +38,9 @@ func declare(d Declaration) *Declaration {
 	return &d
 }
 
-// variant returns a declaration with the code of d, for a case that needs other words. Empty fields of words keep the
-// values of d.
-func (d Declaration) variant(words Declaration) *Declaration {
+// withWording returns a copy of d with the Text, Cause and Fix of words, where these are set. The copy has
+// the same code as d.
+func (d Declaration) withWording(words Declaration) *Declaration {
 	d.Text, d.Cause = cmp.Or(words.Text, d.Text), cmp.Or(words.Cause, d.Cause)
 	if words.Fix.Text != "" {
 		d.Fix = words.Fix
@@ -51,12 +52,12 @@ func (d Declaration) variant(words Declaration) *Declaration {
 func (d *Declaration) New(args ...any) Problem {
 	return Problem{
 		Code: d.Code, Severity: d.Severity, Kind: cmp.Or(d.Kind, Other), Unanswered: d.IsUnanswered,
-		What: fill(d.Text, args, nil), Cause: fill(d.Cause, args, nil), Next: d.Fix.Format(args...),
-		key: fill(d.Key, args, nil),
+		What: expandTemplate(d.Text, args, nil), Cause: expandTemplate(d.Cause, args, nil), Next: d.Fix.Format(args...),
+		key: expandTemplate(d.Key, args, nil),
 	}
 }
 
-// Explain returns err with the code and the fix of d.
+// Explain wraps err in a Problem that has the code and the fix of d.
 func (d *Declaration) Explain(err error) error {
 	return &Problem{Code: d.Code, Err: err, Next: d.Fix.Format()}
 }

@@ -2,7 +2,7 @@ package problem
 
 import "errors"
 
-// ErrorLabel begins the line with which a command reports its error. Log writers give such a line the level ERROR.
+// ErrorLabel is the prefix of a command's error message. Log writers give such a line the level ERROR.
 const ErrorLabel = "secgossip: error: "
 
 // LabeledHintOf returns the fix that err carries, or "" if err has none. A command that must run on another host
@@ -15,9 +15,9 @@ func LabeledHintOf(err error) string {
 	return ""
 }
 
-// RemoveHostLabels removes labels such as "keeper: " from the commands in the field Next of each Problem in err, and
-// returns err. Public packages call it, because no shell can run a command with a label. Problem.Step still returns the
-// labels.
+// RemoveHostLabels removes labels such as "keeper: " from the commands in the field Next of each Problem in
+// err, and returns err. Public packages call it, because no shell can run a command with a label.
+// Problem.Step still returns the labels.
 func RemoveHostLabels(err error) error {
 	for _, part := range flatten(err) {
 		if p, ok := part.(*Problem); ok {
@@ -41,7 +41,7 @@ func flatten(err error) []error {
 	return all
 }
 
-// InSetting returns err with the key of the setting that caused it. The text of err does not change.
+// InSetting wraps err and records the key of the setting that caused it. The text of err does not change.
 func InSetting(key string, err error) error { return &settingError{err, key} }
 
 type settingError struct {
@@ -51,7 +51,7 @@ type settingError struct {
 
 func (e *settingError) Unwrap() error { return e.error }
 
-// FindSetting returns the key that InSetting has recorded for one line of the text of err, or "".
+// FindSetting returns the key that InSetting has recorded for line, or "". line is one line of err.Error().
 func FindSetting(err error, line string) string {
 	for _, part := range flatten(err) {
 		if marked, ok := part.(*settingError); ok && marked.Error() == line {

@@ -42,8 +42,8 @@ func PlainHint(written string) string {
 }
 
 // AddHostLabels adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each
-// subcommand to its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets the label
-// HostLabelOther.
+// subcommand to its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets
+// the label HostLabelOther.
 func AddHostLabels(text string, commands map[string]string) string {
 	return quotedCommandPattern().ReplaceAllStringFunc(text, func(part string) string {
 		called := subcommandPattern().FindStringSubmatch(part)

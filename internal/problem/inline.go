@@ -7,12 +7,12 @@ import (
 
 // InlineFix is a fix that is part of the text of an error, because logs show only that text.
 type InlineFix struct {
-	Lead string // joins the description and Text
+	Lead string // separator between the description and Text
 	Text string // the fix as it appears in the error
 	Hint string // the fix with its commands in backquotes
 }
 
-// fixLead joins a description and its fix.
+// fixLead is the separator between a description and its fix.
 const fixLead = "; fix: "
 
 // JoinFix returns a description with its fix as one text. The fix may be empty.
@@ -23,7 +23,7 @@ func JoinFix(description, fix string) string {
 	return description + fixLead + fix
 }
 
-// RunLead joins a description and a fix that begins with a command.
+// RunLead is the separator between a description and a fix that begins with a command.
 const RunLead = "; run: "
 
 // WithFix returns err with a fix at the end of its text. The arguments are those of Fix.Format.
@@ -40,7 +40,8 @@ func WithFixAfter(err error, lead string, fix Fix, args ...any) error {
 	return inline.AttachTo(fmt.Errorf("%w%s%s", err, lead, inline.Text))
 }
 
-// AttachTo returns err with the fix, which the text of err already contains. Use it after an error has become text.
+// AttachTo wraps err so that Split and FindFix return f. The text of err must already contain the fix. Use it
+// to restore the fix of an error that was passed on as a string.
 func (f InlineFix) AttachTo(err error) error { return &inlineError{err, f} }
 
 type inlineError struct {
@@ -56,7 +57,7 @@ func Split(err error) (description string, fix InlineFix) {
 	return strings.Replace(err.Error(), fix.Lead+fix.Text, "", 1), fix
 }
 
-// FindFix returns the first inline fix of err that appears in text, which is a part of the text of err.
+// FindFix returns the first inline fix of err that appears in text. text is a substring of err.Error().
 func FindFix(err error, text string) InlineFix {
 	for _, part := range flatten(err) {
 		var fix InlineFix

@@ -1,6 +1,6 @@
 package problem
 
-// Refusals of calls. The agent writes the text, and the command adds the fix.
+// Reasons why an agent refuses an RPC call. The agent provides the text, and the calling command adds the fix.
 var (
 	NameAlive = declare(Declaration{
 		Code: "name-alive", Severity: Critical,
@@ -15,11 +15,11 @@ var (
 		Code: "not-a-keeper", Severity: Critical,
 		Fix: Do("call a keeper with --rpc-addr: {} shows the acting keeper", Here("secgossip status")),
 	})
-	OldAgentForHosts = OldAgent.variant(Declaration{
+	OldAgentForHosts = OldAgent.withWording(Declaration{
 		Fix: Do("that agent is older than this command, and invites hosts one by one: upgrade it, " +
 			"or leave out --hosts"),
 	})
-	OldAgentForPayload = OldAgent.variant(Declaration{
+	OldAgentForPayload = OldAgent.withWording(Declaration{
 		Fix: Do("this payload and the grants of this client are too long for that agent: upgrade all hosts, " +
 			"or shorten the payload"),
 	})

@@ -10,7 +10,7 @@ var (
 			OnKeeper("secgossip pki issue client NEW-NAME --life 180d --grant GRANT --out DIR"),
 			OnKeeper("secgossip evict client {1}")),
 	})
-	UnusedClientEnds = StoredClientEnds.variant(Declaration{
+	UnusedClientEnds = StoredClientEnds.withWording(Declaration{
 		Cause: "it has not been used since its renewal was due",
 		Fix: Do("use the client once, which renews it. If it is a stored secret, replace it with the result of {}. "+
 			"If it is no longer needed, run {}",

@@ -8,7 +8,7 @@ var (
 		Cause: "a keeper revoked the identity of this host",
 		Fix:   Do("{5}"),
 	})
-	Banned = Evicted.variant(Declaration{
+	Banned = Evicted.withWording(Declaration{
 		Fix: Do("{} lifts the ban; then {5}", OnKeeper("secgossip unban {6}")),
 	})
 	NotListed = declare(Declaration{
@@ -45,7 +45,7 @@ var (
 		Fix: Do("at another host, {} and {} show the cause; for a new identity, {2}",
 			OnOther("secgossip evict --list"), OnOther("secgossip members --name {3}")),
 	})
-	RefusedForIssuer = Refused.variant(Declaration{
+	RefusedForIssuer = Refused.withWording(Declaration{
 		Text: "the keeper that issued this node was revoked, and members that had not met the node before " +
 			"refuse it, the last one was {1}",
 		Fix: Do("make sure that this node reaches a keeper, which renews its certificate within a minute; or {2}"),
@@ -98,7 +98,7 @@ var (
 	})
 )
 
-// Certificates that end soon.
+// Certificates that expire soon.
 var (
 	CertificateEnds = declare(Declaration{
 		Code: "cert-ends", Severity: Warning, Kind: Certificates, Key: "own certificate", IsUnshared: true,
@@ -178,11 +178,11 @@ var (
 		Fix: Do("start the agent of a keeper; on the host with the root key, {} creates another keeper",
 			OnRoot("secgossip pki issue node NAME --role keeper --out DIR")),
 	})
-	NoKeeperByClock = NoKeeper.variant(Declaration{
+	NoKeeperByClock = NoKeeper.withWording(Declaration{
 		Cause: "the clock of this host differs from the clocks of the members",
 		Fix:   Do("set the clock of this host: {}", Here("timedatectl set-ntp true")),
 	})
-	NoKeeperAlone = NoKeeper.variant(Declaration{
+	NoKeeperAlone = NoKeeper.withWording(Declaration{
 		Cause: "this host reaches no member: their agents are off, a firewall blocks them, " +
 			"or the clock of this host is wrong",
 		Fix: Do("start the agent of a keeper. If it runs, check the clock of this host with {}, "+

@@ -14,10 +14,10 @@ var (
 		Code: "home-damaged", Severity: Critical,
 		Cause: "this home mixes files from several homes",
 	})
-	HomeWrongKey = HomeMixed.variant(Declaration{
+	HomeWrongKey = HomeMixed.withWording(Declaration{
 		Cause: "this home mixes files from several homes, or its keys are encrypted with something else",
 	})
-	HomeDamaged = HomeMixed.variant(Declaration{
+	HomeDamaged = HomeMixed.withWording(Declaration{
 		Cause: "a copy was interrupted, or a disk error damaged the file",
 	})
 	HomeNewer = declare(Declaration{
@@ -29,79 +29,79 @@ var (
 		Cause: "the file was copied or changed by hand: keys must be for the agent's user alone, " +
 			"and nobody else may change whom it trusts",
 	})
-	OtherUsersFiles = BadPermissions.variant(Declaration{
+	OtherUsersFiles = BadPermissions.withWording(Declaration{
 		Cause: "the files belong to another user",
 	})
 	LimitLow = declare(Declaration{
 		Code: "limit-low", Severity: Critical,
 		Cause: "the service manager or the shell sets a limit that is too low",
 	})
-	LockedMemoryLow = LimitLow.variant(Declaration{
+	LockedMemoryLow = LimitLow.withWording(Declaration{
 		Cause: "keys are stored in locked memory, and this user's limit for it is too low",
 	})
-	DiskReadOnly = FilesUnwritable.variant(Declaration{
+	DiskReadOnly = FilesUnwritable.withWording(Declaration{
 		Cause: "the file system is read-only: because of a container's mount, or after a disk error",
 	})
-	DiskFull = FilesUnwritable.variant(Declaration{
+	DiskFull = FilesUnwritable.withWording(Declaration{
 		Cause: "the disk is full",
 	})
-	ExpiredLongAgo = Expired.variant(Declaration{
+	ExpiredLongAgo = Expired.withWording(Declaration{
 		Cause: "this host was off, or reached no keeper, for more than 30 days after the expiry",
 	})
-	AddressInUse = CannotListen.variant(Declaration{
+	AddressInUse = CannotListen.withWording(Declaration{
 		Cause: "another program listens there",
 	})
-	PortPrivileged = CannotListen.variant(Declaration{
+	PortPrivileged = CannotListen.withWording(Declaration{
 		Cause: "ports below 1024 need root privileges, and the agent drops them before it listens",
 	})
-	AddressNotHere = AddressMissing.variant(Declaration{
+	AddressNotHere = AddressMissing.withWording(Declaration{
 		Cause: "its network is not up yet, the address is mistyped, or the settings belong to another host",
 	})
-	ProgramMissing = HandlerCannotRun.variant(Declaration{
+	ProgramMissing = HandlerCannotRun.withWording(Declaration{
 		Cause: "the program does not exist at this path",
 	})
-	HandlerUnsupported = HandlerCannotRun.variant(Declaration{
+	HandlerUnsupported = HandlerCannotRun.withWording(Declaration{
 		Cause: "the settings require something that this host lacks or does not allow",
 	})
-	UnknownError = Unknown.variant(Declaration{
+	UnknownError = Unknown.withWording(Declaration{
 		Cause: "see the log of the agent",
 	})
 )
 
 // Results of the checks of a host.
 var (
-	AddressHeld = CannotListen.variant(Declaration{
+	AddressHeld = CannotListen.withWording(Declaration{
 		Text:  "{1}",
 		Cause: "{2}, listens there",
 		Fix:   Do("{} ends it. Or name another address by --{4}", Here("kill {3}")),
 	})
-	OtherUsersHome = BadPermissions.variant(Declaration{
+	OtherUsersHome = BadPermissions.withWording(Declaration{
 		Text: "{1} belongs to user {2}, and this is root",
 		Cause: "the agent is started as that user; or the files kept their owner when they were copied from " +
 			"another host",
 		Fix: Do("{} checks as that user. If root starts the agent, {}",
 			Here("sudo -u {2} secgossip --home {1} doctor"), Here("chown -R 0:0 {1}")),
 	})
-	HomeCertificateEnds = CertificateEnds.variant(Declaration{
+	HomeCertificateEnds = CertificateEnds.withWording(Declaration{
 		Text:  "the certificate of {1} ends at {2}",
 		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
 		Fix:   Do("start the agent and make sure that a keeper runs, so that the certificate is renewed automatically"),
 	})
-	HomeCertificateExpired = Expired.variant(Declaration{
+	HomeCertificateExpired = Expired.withWording(Declaration{
 		Text:  "the certificate of {1} has expired, at {2}",
 		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
 		Fix: Do("start the agent and make sure that a keeper runs: until {3}, " +
 			"the certificate is renewed automatically"),
 	})
-	HandlerFileSkipped = FileSkipped.variant(Declaration{
+	HandlerFileSkipped = FileSkipped.withWording(Declaration{
 		Fix: Do("{2}; if the file should not run, add .disabled to its name"),
 	})
-	DiskAlmostFull = DiskFull.variant(Declaration{
+	DiskAlmostFull = DiskFull.withWording(Declaration{
 		Text: "{1} has {2} KiB left on its disk, and an agent needs up to {3}",
 		Fix: Do("free some space: {} shows the disk usage, and {} shows the largest folders",
 			Here("df -h {1}"), Here("du -xh {1} | sort -h | tail")),
 	})
-	NoInodes = DiskAlmostFull.variant(Declaration{
+	NoInodes = DiskAlmostFull.withWording(Declaration{
 		Text: "the disk of {1} has no free inodes",
 	})
 	NameUnknown = declare(Declaration{
@@ -110,7 +110,7 @@ var (
 		Cause: "the name is mistyped, or is not known to the name servers of this host",
 		Fix:   Do("correct it in {3}, or use the IP address there"),
 	})
-	NoNameServer = NameUnknown.variant(Declaration{
+	NoNameServer = NameUnknown.withWording(Declaration{
 		Cause: "no name server answers this host",
 		Fix:   Do("{} lists the name servers: correct it, or use the IP address in {3}", Here("cat /etc/resolv.conf")),
 	})
@@ -140,7 +140,7 @@ var (
 		Cause: "it was never started, or it was stopped",
 		Fix:   Do("{1}"),
 	})
-	AgentCannotStart = AgentStopped.variant(Declaration{
+	AgentCannotStart = AgentStopped.withWording(Declaration{
 		Cause: "the problems above, or it was never started",
 		Fix:   Do("fix the problems above, and then {1}"),
 	})
@@ -152,8 +152,8 @@ var (
 	})
 )
 
-// Results of the probes that other members send. The arguments are the address of this host, the way to open the port,
-// and a phrase with the address that other members see.
+// Results of the probes that other members send to this host. The arguments are the address of this host,
+// instructions for opening the port, and a phrase with the address that other members see.
 var (
 	SmallMTU = declare(Declaration{
 		Code: "mtu", Severity: Warning, Kind: Network,
@@ -164,7 +164,7 @@ var (
 			"on both hosts and the routers between; or let ICMP through their firewalls",
 			Here("ip link"), Here("ip link set mtu 1280 dev DEVICE")),
 	})
-	OtherHostAnswers = AdvertisedElsewhere.variant(Declaration{
+	OtherHostAnswers = AdvertisedElsewhere.withWording(Declaration{
 		Text: "another host answers at {1}, the address that this host advertises",
 		Cause: "the settings were copied from another host, this host has moved, " +
 			"or port mapping leads to another host",
@@ -176,13 +176,13 @@ var (
 		Cause: "a firewall, or port mapping that does not lead here",
 		Fix:   Do("{2}. Behind port mapping, forward both, and set `advertise` to the public address{3}"),
 	})
-	OnlyTCPArrives = UDPBlocked.variant(Declaration{
+	OnlyTCPArrives = UDPBlocked.withWording(Declaration{
 		Text: "no UDP packet of other members reaches this host at {1}, but TCP does: the cluster works, " +
 			"but more slowly",
 		Cause: "a firewall drops UDP, or port mapping forwards only TCP",
 		Fix:   Do("{2}"),
 	})
-	OnlyUDPArrives = TCPBlocked.variant(Declaration{
+	OnlyUDPArrives = TCPBlocked.withWording(Declaration{
 		Text:  "no member can open a TCP connection to this host at {1}, but UDP works",
 		Cause: "a firewall drops TCP, or port mapping forwards only UDP",
 		Fix:   Do("{2}"),

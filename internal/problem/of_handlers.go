@@ -10,7 +10,7 @@ var (
 			"the agent retries the handler automatically",
 			Here("secgossip agent --check")),
 	})
-	HandlerMissing = HandlerCannotRun.variant(Declaration{
+	HandlerMissing = HandlerCannotRun.withWording(Declaration{
 		Fix: Do("put it there, or name a program that exists; the agent retries the handler automatically"),
 	})
 	HandlerTimeout = declare(Declaration{
@@ -41,7 +41,7 @@ var (
 			"that ends this warning, which otherwise lasts a day",
 			Here("secgossip handlers runs")),
 	})
-	HandlerFailedForValue = HandlerFailed.variant(Declaration{
+	HandlerFailedForValue = HandlerFailed.withWording(Declaration{
 		Fix: Do("{} shows its output; after a failed rollout, go back with {}; "+
 			"otherwise fire the event again after you have fixed the cause. "+
 			"A successful run ends this warning, which otherwise lasts a day",
@@ -87,7 +87,7 @@ var (
 	})
 )
 
-// Problems with values. The texts contain no value, because only some clients may read values.
+// Problems with values. The texts omit the content of the value, because only some clients may read it.
 var (
 	ValueFailed = declare(Declaration{
 		Code: "value-failed", Severity: Critical, Kind: Handlers,
@@ -102,7 +102,7 @@ var (
 		Cause: "a host runs a value only while its client and its keeper are valid",
 		Fix:   Do("nothing is to do on this host: if the value is still right, let any client set it again"),
 	})
-	ValueOvertaken = ValueNotRun.variant(Declaration{
+	ValueOvertaken = ValueNotRun.withWording(Declaration{
 		Text:  "value {1} is not completed: a later event has replaced it on this host",
 		Cause: "new hosts still get the value",
 		Fix:   Do("{} shows both texts; set the right text again", Here("secgossip get {1}")),
@@ -112,7 +112,7 @@ var (
 		Text: "value {1} is not completed: a handler is running or waits for its turn",
 		Fix:  Do("wait: {} shows the progress", Here("secgossip get {1}")),
 	})
-	ValueStarting = ValueRunning.variant(Declaration{
+	ValueStarting = ValueRunning.withWording(Declaration{
 		Text: "value {1} is not completed: the agent has started, and first compares its values with other hosts",
 		Fix:  Do("wait: this takes at most 2 minutes"),
 	})
@@ -129,7 +129,7 @@ var (
 		Cause: "its keeper {2} has ended, and no other keeper has signed the value",
 		Fix:   Do("{3}"),
 	})
-	ValueLacking = ValueStranded.variant(Declaration{
+	ValueLacking = ValueStranded.withWording(Declaration{
 		Text: "the values of this host differ from those of other members: it lacks the latest value {1}",
 	})
 )

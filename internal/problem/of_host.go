@@ -49,7 +49,7 @@ var (
 		Cause: "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
 		Fix:   Do("let UDP through the firewalls between this host and the others, from and to port {1}"),
 	})
-	NoCommonAddressFamily = UDPOutBlocked.variant(Declaration{
+	NoCommonAddressFamily = UDPOutBlocked.withWording(Declaration{
 		Cause: "this host and the others have no address family in common, IPv4 or IPv6",
 		Fix:   Do("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:{1}\"` in their settings"),
 	})
@@ -72,7 +72,7 @@ var (
 		Cause: "{3}",
 		Fix:   Do("stop the program that has the port, or correct the setting and restart the agent"),
 	})
-	MetricsFolderMissing = CannotListen.variant(Declaration{
+	MetricsFolderMissing = CannotListen.withWording(Declaration{
 		Text:  "the agent serves no metrics, because the folder of {1} ({2}) was missing at its start",
 		Cause: "the confined agent has no access to a new folder",
 		Fix:   Do("create the folder, or correct the setting, and run {}", Here("systemctl restart secgossip")),
@@ -105,7 +105,7 @@ var (
 		Cause: "{1}",
 		Fix:   Do("create the group; or name a group that this host has, and restart the agent"),
 	})
-	NotInLocalGroup = LocalGroupMissing.variant(Declaration{
+	NotInLocalGroup = LocalGroupMissing.withWording(Declaration{
 		Text:  "local-group: the agent's user is not a member of this group",
 		Cause: "the agent's user is not a member of this group",
 		Fix:   Do("add the user to the group, and restart the agent"),
@@ -136,7 +136,7 @@ var (
 	})
 )
 
-// Secrets that are in the wrong hands, or could get there. The texts have no paths, because other hosts receive them.
+// Secrets that have leaked or could leak. The texts have no paths, because other hosts receive them.
 var (
 	RootOnHost = declare(Declaration{
 		Code: "root-on-host", Severity: Advice, Kind: Security,
@@ -144,7 +144,7 @@ var (
 		Cause: "`secgossip init` makes the root where the first agent runs",
 		Fix:   Do("{} writes it to an encrypted file, to keep elsewhere", Here("secgossip pki move-root root.backup")),
 	})
-	RootBackupOnHost = RootOnHost.variant(Declaration{
+	RootBackupOnHost = RootOnHost.withWording(Declaration{
 		Text: "a backup with the cluster's root, or its passphrase, is still on this host",
 		Fix: Do(
 			"store the backup and its passphrase file offline in different places, and delete both from this host"),
@@ -156,7 +156,7 @@ var (
 			"this warning ends after a day",
 			Here("secgossip evict {1}")),
 	})
-	InvitationExhausted = InvitationReused.variant(Declaration{
+	InvitationExhausted = InvitationReused.withWording(Declaration{
 		Text: "{1} has served all its hosts, {2}, and {3} at {4} got nothing",
 		Fix: Do("check {}, and evict the hosts that are not yours. Then invite this host. "+
 			"This warning ends then, or after a day",
@@ -190,6 +190,7 @@ var (
 		Text: "{1} more problems",
 		Fix:  Do("{} shows them", Here("secgossip status")),
 	})
-	// Unknown stands for a problem of another version, or of a Go program, whose code this version lacks.
+	// Unknown stands for all codes that this version does not declare. They come from other versions, or from
+	// programs that use the Go library.
 	Unknown = declare(Declaration{Code: "unknown", Severity: Critical})
 )

@@ -1,6 +1,6 @@
 package problem
 
-// Problems of hosts that come and go.
+// Problems of temporary hosts, which are expected to leave the cluster.
 var (
 	TemporaryNoAnswer = declare(Declaration{
 		Code: "temporary-no-answer", Severity: Warning, Kind: Members, Key: "temporary",

@@ -2,8 +2,8 @@ package problem
 
 import "strings"
 
-// This file alone reads the project's own sentences, because agents up to protocol 1.9 send no codes. The phrases below
-// are those of these agents, so they stay when a declaration gets other words.
+// Agents up to protocol 1.9 send no problem codes, so this file matches their message texts. No other code
+// may do that. Do not update the phrases below when the text of a declaration changes.
 
 // CodeOfOlderText returns the code for a description that an agent of an earlier release has written.
 func CodeOfOlderText(description string) string {

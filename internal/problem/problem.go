@@ -26,7 +26,7 @@ type Problem struct {
 	// Nodes holds the names of the affected hosts. It is empty for the whole cluster and for the local host.
 	Nodes []string
 	Since time.Time
-	// Unanswered reports whether the problem is only that members do not answer.
+	// Unanswered reports whether the only symptom is that members do not answer.
 	Unanswered bool
 
 	key         string // see KeyOf

@@ -1,8 +1,8 @@
 // Package reply signs and verifies the replies of nodes to queries.
 //
-// A [Reply] travels to the node that collects replies for the client, possibly through relays, and from there
-// to the client. These nodes cannot forge or alter a reply, because the client itself verifies the signature
-// ([SignedReply.Verify]).
+// A [Reply] travels to the node that collects replies for the client, possibly through relays, and from
+// there to the client. These nodes cannot forge or alter a reply, because the client itself verifies
+// the signature ([SignedReply.Verify]).
 package reply
 
 import (

@@ -20,15 +20,16 @@ func CallWithTimeout[Request, Response any](ctx context.Context, limit time.Dura
 	return call(ctx, request)
 }
 
-// These log messages are part of the protocol, because clients convert them to the words of Serf. Never change them.
+// These log messages are part of the protocol, because clients translate them to Serf's messages. Never
+// change them.
 const (
 	LogMemberEvent = "member event"
 	LogUserEvent   = "user event"
 	LogQuery       = "query"
 )
 
-// ErrorText returns the text of err for the user. For an error from the agent, it omits the RPC code, and keeps
-// the words that callers have added.
+// ErrorText returns the text of err for the user. For an error from the agent, it omits the RPC code but
+// keeps the context that wrapping errors have added.
 func ErrorText(err error) string {
 	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.IsRemote() && answer.Message() != "" {
 		return strings.Replace(err.Error(), answer.Error(), answer.Message(), 1)

@@ -161,8 +161,8 @@ func (c *Client) Reconnect() {
 	c.transport.Store(&next)
 }
 
-// pingOften makes a client from NewClient detect a silent agent sooner.
-func (c *Client) pingOften() {
+// shortenPingTimeouts makes the client detect an unresponsive agent sooner. c must come from NewClient.
+func (c *Client) shortenPingTimeouts() {
 	newTransport := c.transport.newTransport
 	c.transport.newTransport = func() transport {
 		t := newTransport().(*seriesTransport)
@@ -172,8 +172,8 @@ func (c *Client) pingOften() {
 	c.Reconnect()
 }
 
-// BeginSeries makes an event that is fired within a second use the HTTP/1.1 connection, like a later event of a series.
-// A client that makes no other call then opens no HTTP/2 connection.
+// BeginSeries makes the next event use the HTTP/1.1 connection (see series.go), if it is fired within a
+// second. A client that makes no other call then opens no HTTP/2 connection.
 func (c *Client) BeginSeries() {
 	if series, ok := (*c.transport.Load()).(*seriesTransport); ok {
 		series.mu.Lock()

@@ -101,8 +101,7 @@ func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn
 }
 
 const (
-	// recordHeaderSize is the size of a TLS record header. Its last two bytes contain the length of the
-	// record.
+	// recordHeaderSize is the size of a TLS record header. Its last two bytes contain the length of the record.
 	recordHeaderSize = 5
 	// alertRecordSize is the length of an encrypted TLS 1.3 alert: two bytes, the content type and the AEAD
 	// tag. An agent sends an alert when it rejects a certificate. The first HTTP/2 record is always longer.

@@ -32,7 +32,7 @@ var (
 
 	errSilent = errors.New("no answer")
 
-	// An agent with one of these errors is used only if no other agent answers.
+	// An agent whose probe returns one of these errors is used only if no better agent answers.
 	errStopping = errors.New("it is stopping")
 	errIsolated = errors.New("it reaches no other member")
 )
@@ -46,15 +46,17 @@ type Agent struct {
 	Verify func() (node string, err error)
 }
 
-// Failover is an RPC client that sends each call to one of several agents. It keeps an agent until that agent fails, so
-// that events keep their order. Then it probes all agents, and takes the first agent that answers.
+// Failover is an RPC client that sends each call to one of several agents. It uses the same agent until that
+// agent fails, so that events keep their order. Then it probes all agents, and chooses the most preferred
+// agent that answers.
 //
-// A probe is a call of FetchTrust, from which Client.CheckResponse learns of evictions. Failover repeats a call at
-// another agent only if the call changes nothing or was not executed. Set the exported fields before the first call.
+// A probe calls FetchTrust, so that Client.CheckResponse also detects evictions. Failover repeats a call at
+// another agent only if the call changes nothing or was not executed. Set the exported fields before the
+// first call.
 type Failover struct {
 	secgossipv1connect.AgentServiceClient
 
-	// OnSkip, if not nil, receives each agent that a call passes over, with the reason. It must not call the Failover.
+	// OnSkip, if not nil, is called with the label of a skipped agent and the reason. It must not call the Failover.
 	OnSkip func(agent string, reason error)
 
 	// CanInspectAnyHost allows any agent to answer the calls that read the state of one host.
@@ -70,7 +72,7 @@ type Failover struct {
 	latest  *agentState // like current, but stays set after a failure
 }
 
-// agentState holds the facts about one agent. Failover.mu guards them.
+// agentState holds an Agent and the results of its probes. Failover.mu guards the fields.
 type agentState struct {
 	Agent
 	probe      *probe // latest probe; nil before the first call
@@ -101,7 +103,7 @@ func NewFailover(agents []Agent) *Failover {
 	f := new(Failover)
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	for _, agent := range agents {
-		agent.Client.pingOften()
+		agent.Client.shortenPingTimeouts()
 		f.agents = append(f.agents, &agentState{Agent: agent})
 	}
 	f.latest = f.agents[0]
@@ -109,14 +111,14 @@ func NewFailover(agents []Agent) *Failover {
 	return f
 }
 
-// Label returns the label of the agent that was chosen last. It returns that of the first agent if none was reached.
+// Label returns the label of the most recently chosen agent, or of the first agent if no agent was reached.
 func (f *Failover) Label() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.latest.Label
 }
 
-// Clients returns the client of each agent, for calls that must not change their agent.
+// Clients returns the client of each agent. Calls on these clients do not fail over.
 func (f *Failover) Clients() (clients []*Client) {
 	for _, a := range f.agents {
 		clients = append(clients, a.Client)
@@ -206,7 +208,8 @@ func (f *Failover) startProbeLocked(a *agentState) {
 	})
 }
 
-// probeAgent returns an error unless the agent serves calls. It gives up the current agent if that agent was evicted.
+// probeAgent calls FetchTrust and returns an error if the agent is unreachable, stopping or isolated. It also
+// clears f.current if the current agent turns out to be evicted.
 func (f *Failover) probeAgent(a *agentState) error {
 	trust, err := CallWithTimeout(f.ctx, dialRetryTimeout, a.Client.FetchTrust, new(secgossipv1.FetchTrustRequest))
 	node, _ := a.Verify()
@@ -229,7 +232,8 @@ func (f *Failover) probeAgent(a *agentState) error {
 	return nil // a refusal also shows that the agent runs
 }
 
-// awaitProbes waits until each probe has ended or has run for probeWait. It uses at most half of the time of ctx.
+// awaitProbes waits until each probe has ended or has run for probeWait. It uses at most half of the time
+// until the deadline of ctx.
 func awaitProbes(ctx context.Context, probes []*probe) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -245,7 +249,8 @@ func awaitProbes(ctx context.Context, probes []*probe) {
 	}
 }
 
-// noteChoice makes chosen the current agent, and reports the reasons against the first agents. chosen may be nil.
+// noteChoice makes chosen the current agent, and reports the skipped agents to OnSkip. reasons[i] is the
+// reason for skipping f.agents[i]. chosen is nil if no agent is usable.
 func (f *Failover) noteChoice(chosen *agentState, reasons []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -260,7 +265,7 @@ func (f *Failover) noteChoice(chosen *agentState, reasons []error) {
 	}
 }
 
-// noteFailure makes the next call choose an agent again, unless another agent has replaced a already.
+// noteFailure clears the current agent if it is still a, so that the next call chooses an agent again.
 func (f *Failover) noteFailure(a *agentState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -269,7 +274,8 @@ func (f *Failover) noteFailure(a *agentState) {
 	}
 }
 
-// noAgentError returns ErrNoAgent in the form of the error that a call to the first agent would return.
+// noAgentError returns an error that wraps ErrNoAgent. It has the text and the RPC code of reason, the
+// failure of the first agent.
 func noAgentError(ctx context.Context, reason error) error {
 	code := connect.CodeUnavailable
 	if reason == errSilent {

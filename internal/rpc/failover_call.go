@@ -17,15 +17,17 @@ import (
 type callRule int
 
 const (
-	// sendOnce calls may have changed something even without an answer. This is the rule for all unlisted calls.
+	// sendOnce is the default rule. The call is not repeated once it was sent, because it may have taken effect.
 	sendOnce callRule = iota
-	// repeatAfterLoss calls change nothing, so another agent repeats them.
+	// repeatAfterLoss marks a call that is safe to repeat. If the connection is lost, it is sent to another agent.
 	repeatAfterLoss
-	// needsKeeper calls are like sendOnce calls, but go to another agent if an agent cannot serve them.
+	// needsKeeper is like sendOnce, but the call also goes to another agent after a refusal
+	// that matches isUnableToServe.
 	needsKeeper
-	// readsHost calls return the state of one host.
+	// readsHost marks a call that reads the state of one host. It goes to the first agent, unless
+	// Failover.CanInspectAnyHost is set.
 	readsHost
-	// changesHost calls change the state of one host.
+	// changesHost marks a call that changes the state of one host. It always goes to the first agent.
 	changesHost
 )
 
@@ -56,15 +58,15 @@ func IsConnectionLost(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// binding holds the agent that has received the latest call of a context from WithOneAgent.
-type binding struct{ agent *agentState }
+// pinnedAgent is the context value of WithOneAgent. It holds the agent that received the latest call.
+type pinnedAgent struct{ agent *agentState }
 
-type bindingKey struct{}
+type pinnedAgentKey struct{}
 
-// WithOneAgent returns a context for sequential calls. A Failover sends a call that it must not repeat to the agent
-// that has answered the previous call. A query needs this, because it names its agent.
+// WithOneAgent returns a context for a sequence of calls. With this context, a call that is not safe to repeat goes to
+// the same agent as the previous call. A query needs this, because it contains the name of its agent.
 func WithOneAgent(ctx context.Context) context.Context {
-	return context.WithValue(ctx, bindingKey{}, new(binding))
+	return context.WithValue(ctx, pinnedAgentKey{}, new(pinnedAgent))
 }
 
 // NewClientStream implements connect.Transport.
@@ -75,7 +77,7 @@ func (f *Failover) NewClientStream(ctx context.Context, spec connect.Spec) (conn
 	}
 	if rule == readsHost || rule == changesHost {
 		first := f.agents[0]
-		// Threat K19: only a new connection checks the agent again, and another agent may have reported its eviction.
+		// Threat K19: another agent may have reported the eviction of this agent since the TLS handshake.
 		if _, err := first.Verify(); err != nil && first.Client.connections.hasConnection() {
 			return nil, connect.NewError(connect.CodeUnavailable, err.Error()).WithCause(err)
 		}
@@ -100,8 +102,8 @@ type routedCall struct {
 	lastRefusal error
 }
 
-// errTarget is the reason why an agent does not receive the revocation of its own node.
-var errTarget = errors.New("it is the node to be revoked")
+// errAgentIsRevocationTarget is the reason why an agent does not receive the revocation of its own node.
+var errAgentIsRevocationTarget = errors.New("it is the node to be revoked")
 
 // SendHeaders implements connect.ClientStream. The headers are sent with the request.
 func (c *routedCall) SendHeaders() error { return nil }
@@ -149,21 +151,22 @@ func (c *routedCall) Close() error {
 
 // chooseAgent sets the agent for the next try. If only agents that have refused the call remain, it returns a refusal.
 func (c *routedCall) chooseAgent() (err error) {
-	bound, _ := c.ctx.Value(bindingKey{}).(*binding)
-	if bound != nil && bound.agent != nil && c.rule == sendOnce {
-		c.agent, c.tries = bound.agent, len(c.failover.agents)
+	pinned, _ := c.ctx.Value(pinnedAgentKey{}).(*pinnedAgent)
+	if pinned != nil && pinned.agent != nil && c.rule == sendOnce {
+		c.agent, c.tries = pinned.agent, len(c.failover.agents)
 		return nil
 	}
 	c.agent, err = c.failover.chooseAgent(c.ctx, c.checkAgent)
 	if err != nil && c.lastRefusal == nil && c.revokedName() != "" {
-		// The node itself may be the only agent. It explains its refusal, or forwards revocations of the root key.
+		// Fall back to the node that is to be revoked, because it may be the only agent. It can still explain
+		// its refusal, or forward a revocation that the root key has signed.
 		c.agent, err = c.failover.chooseAgent(c.ctx, func(*agentState) error { return nil })
 	}
 	if err != nil && c.lastRefusal != nil {
 		return c.lastRefusal
 	}
-	if bound != nil {
-		bound.agent = c.agent
+	if pinned != nil {
+		pinned.agent = c.agent
 	}
 	return err
 }
@@ -171,9 +174,9 @@ func (c *routedCall) chooseAgent() (err error) {
 // checkAgent returns the reason why an agent must not receive the call, or nil.
 func (c *routedCall) checkAgent(a *agentState) error {
 	if name := c.revokedName(); name != "" {
-		// Threat K19: a stolen host could confirm its own eviction, and drop it.
+		// Threat K19: a compromised host could confirm its own eviction and then discard it.
 		if node, _ := a.Verify(); node == name {
-			return errTarget
+			return errAgentIsRevocationTarget
 		}
 	}
 	return c.refusals[a]
@@ -215,16 +218,16 @@ func (c *routedCall) mayTryAnother(err error) bool {
 		c.failover.noteFailure(c.agent)
 		op, _ := errors.AsType[*net.OpError](err)
 		mayRepeat = c.rule == repeatAfterLoss || op != nil && op.Op == "dial"
-	case c.rule == needsKeeper && c.failover.cannotServe(c.agent, code),
+	case c.rule == needsKeeper && c.failover.isUnableToServe(c.agent, code),
 		c.spec.Procedure == secgossipv1connect.AgentServiceListValuesProcedure && code == connect.CodeUnimplemented:
 		c.refusals[c.agent], c.lastRefusal, mayRepeat = err, err, true
 	}
 	return mayRepeat && !c.hasAnswer && c.tries < len(c.failover.agents) && c.ctx.Err() == nil
 }
 
-// cannotServe reports whether an agent has refused a call because it is too old or lacks a keeper. Nothing has changed
-// then. The refusal of a keeper is final.
-func (f *Failover) cannotServe(a *agentState, code connect.Code) bool {
+// isUnableToServe reports whether code means that the agent is too old for a call or has reached no keeper.
+// Such a call has changed nothing. A keeper's own refusal does not count, because it is final.
+func (f *Failover) isUnableToServe(a *agentState, code connect.Code) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return code == connect.CodeUnimplemented || code == connect.CodeFailedPrecondition && !a.isKeeper

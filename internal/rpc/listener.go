@@ -34,9 +34,8 @@ const (
 // MaxDescriptors is the maximum number of file descriptors that a Listener and the host socket use together.
 const MaxDescriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections + 1
 
-// Listener is a net.Listener for the TLS connections of RPC clients. Accept returns only connections that
-// have completed the handshake. http.Server then serves them with the negotiated protocol, HTTP/2 or
-// HTTP/1.1.
+// Listener is a net.Listener for the TLS connections of RPC clients. Accept returns only connections that have
+// completed the handshake. http.Server then serves them with the negotiated protocol, HTTP/2 or HTTP/1.1.
 //
 // Excess unauthenticated connections are closed without a reply. A connectionQuota limits the connections of
 // authenticated clients.
@@ -100,8 +99,7 @@ func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
 	}
 }
 
-// Close closes the listener and aborts the handshakes in progress. Connections that Accept has returned stay
-// open.
+// Close closes the listener and aborts the handshakes in progress. Connections that Accept has returned stay open.
 func (l *Listener) Close() error {
 	l.cancel()
 	err := l.baseListener.Close()
@@ -125,8 +123,7 @@ func (l *Listener) Counters() map[string]uint64 {
 	}
 }
 
-// admitConnection performs the TLS handshake, applies the client's quota, and passes the connection to
-// Accept.
+// admitConnection performs the TLS handshake, applies the client's quota, and passes the connection to Accept.
 func (l *Listener) admitConnection(raw *slots.Conn) {
 	ctx, cancel := context.WithTimeout(l.ctx, handshakeTimeout)
 	defer cancel()
@@ -136,7 +133,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 		drainAfterAlert(raw)
 	} else if client, err = clientKeyOfConnection(conn.ConnectionState()); err == nil &&
 		!l.clients.RegisterConnection(client) {
-		l.refuseConnection(raw, conn, client) // still occupies its unauthenticated slot
+		l.refuseConnection(raw, conn, client) // keeps the handshake slot, which limits concurrent refusals
 		return
 	}
 	if hadSlot := raw.Release(); err != nil || !hadSlot {

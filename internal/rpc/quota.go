@@ -37,8 +37,7 @@ const (
 	congestionDelay = 3 * time.Second
 )
 
-// connectionQuota counts and limits the connections of each authenticated client. The zero value is ready to
-// use.
+// connectionQuota counts and limits the connections of each authenticated client. The zero value is ready to use.
 type connectionQuota struct {
 	mu         sync.Mutex
 	openCount  int       // open connections of all clients

@@ -64,7 +64,7 @@ func checkCaller(caller *rpcauth.Principal) error {
 	return nil
 }
 
-// checkedRequest is a call that checks its caller after the request has arrived.
+// checkedRequest wraps the server side of a call, and checks the caller again after the request has arrived.
 type checkedRequest struct {
 	connect.ServerStream
 	caller *rpcauth.Principal
@@ -77,7 +77,7 @@ func (r checkedRequest) Receive(message any) error {
 	return checkCaller(r.caller)
 }
 
-// checkedStream is a call that also checks its caller before each response.
+// checkedStream is like checkedRequest, but also checks the caller before each response.
 type checkedStream struct{ checkedRequest }
 
 func (s checkedStream) Send(message any) error {

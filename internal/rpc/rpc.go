@@ -22,9 +22,8 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// Handler returns an HTTP handler that serves service over the Connect, gRPC and gRPC-Web protocols. Each
-// call passes through the given interceptors. The handler does not authenticate callers, so wrap it in an
-// rpcauth.Gate.
+// Handler returns an HTTP handler that serves service over the Connect, gRPC and gRPC-Web protocols. Each call passes
+// through the given interceptors. The handler does not authenticate callers, so wrap it in an rpcauth.Gate.
 //
 // Each procedure also accepts a POST of a JSON object, so curl can call it. Use --connect-to, because an
 // agent's certificate contains its name but no address. Read the header from a file, because other users can

@@ -23,8 +23,7 @@ const maxLargeRequestSize = 1<<20*4/3 + 8<<10
 // decoded form, they need 45 MiB. Further requests wait for up to half of bodyTimeout.
 const maxLargeRequests = 16
 
-// largeRequestsPerClient limits the concurrent large requests of one client, so that slots remain for other
-// clients.
+// largeRequestsPerClient limits the concurrent large requests of one client, so that slots remain for other clients.
 const largeRequestsPerClient = maxLargeRequests * 3 / 4
 
 // Limits on the time and memory that a caller can occupy.
@@ -150,8 +149,7 @@ func (w *timedWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Flush sends the buffered data and clears the write deadline. Connect calls it after each message of a
-// stream.
+// Flush sends the buffered data and clears the write deadline. Connect calls it after each message of a stream.
 func (w *timedWriter) Flush() {
 	_ = w.control.SetWriteDeadline(time.Now().Add(w.stall))
 	_ = w.control.Flush() // the next Write reports the error

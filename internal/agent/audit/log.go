@@ -40,8 +40,7 @@ type Config struct {
 // formerPrefix is the name prefix of the log files that the node wrote with its former key.
 const formerPrefix = "former-"
 
-// archiveFiles renames the named files with formerPrefix. It first removes the files that already have the
-// prefix.
+// archiveFiles renames the named files with formerPrefix. It first removes the files that already have the prefix.
 func archiveFiles(dir string, names []string) error {
 	older, err := filepath.Glob(filepath.Join(dir, formerPrefix+filePattern))
 	for _, path := range older {
@@ -75,9 +74,8 @@ type Head struct {
 	Hash   Hash   `json:"hash"`
 }
 
-// Open returns a Log that continues the chain in config.Dir. It removes an incomplete record that a crash has
-// left. The Log is usable even with an error: it queues records and tries to open the chain again before each
-// write.
+// Open returns a Log that continues the chain in config.Dir. It removes an incomplete record that a crash has left. The
+// Log is usable even with an error: it queues records and tries to open the chain again before each write.
 func Open(config Config) (*Log, error) {
 	l := &Log{config: config, wake: make(chan struct{}, 1)}
 	return l, l.openLogFile()

@@ -28,8 +28,7 @@ const (
 	lookupTimeout = 5 * time.Second
 )
 
-// A Finder resolves join targets to addresses. The zero value uses the default resolver and runs no
-// providers.
+// A Finder resolves join targets to addresses. The zero value uses the default resolver and runs no providers.
 type Finder struct {
 	// LookupSRV, if not nil, replaces net.DefaultResolver.LookupSRV.
 	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)

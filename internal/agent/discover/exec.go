@@ -40,8 +40,7 @@ func ParseProviderTarget(place string) (program string, arguments []string, ok b
 	return fields[0], fields[1:], true
 }
 
-// targetName returns the target for use in messages. It omits the arguments of a provider, which may be
-// secret.
+// targetName returns the target for use in messages. It omits the arguments of a provider, which may be secret.
 func targetName(place string) string {
 	if program, _, ok := ParseProviderTarget(place); ok {
 		return execPrefix + program

@@ -37,8 +37,7 @@ func CheckDiscoverName(name string) error {
 // service returns the mDNS service name for n.Name.
 func (n Neighbours) service() string { return "_secgossip-" + n.Name + "._udp" }
 
-// discardLogger returns a logger that drops the messages of package mdns, which any host on the network can
-// trigger.
+// discardLogger returns a logger that drops the messages of package mdns, which any host on the network can trigger.
 func discardLogger() *log.Logger { return log.New(io.Discard, "", 0) }
 
 // Announce answers mDNS queries with the node's name, addresses and port, until the result is closed.
@@ -65,8 +64,7 @@ func (c closer) Close() error { return c() }
 // queryTimeout is how long Query waits for mDNS responses.
 const queryTimeout = 2 * time.Second
 
-// Query sends an mDNS query and returns at most MaxAddresses addresses of the nodes that respond within
-// queryTimeout.
+// Query sends an mDNS query and returns at most MaxAddresses addresses of the nodes that respond within queryTimeout.
 func (n Neighbours) Query(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()

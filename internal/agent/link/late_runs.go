@@ -1,6 +1,6 @@
 package link
 
-// LateRun is an event that ran after a later event of the same name.
+// LateRun describes an event whose handlers ran after those of a newer event with the same name.
 type LateRun struct {
 	Name    string
 	EventID string // in hexadecimal digits

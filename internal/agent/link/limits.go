@@ -68,8 +68,7 @@ func CheckSettings(text []byte) error {
 	return nil
 }
 
-// TruncateText returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the
-// link.
+// TruncateText returns text as valid UTF-8 of at most limit bytes. A message with invalid UTF-8 would end the link.
 func TruncateText(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= limit {

@@ -33,8 +33,8 @@ const (
 	// offerLimit is the number of queued bytes at which Offer fails. It is higher than sendLimit, so that a flood of
 	// events leaves room for calls and queries.
 	offerLimit = 12 << 20
-	// writeSize is the maximum number of bytes in one write. Frames share a write, because each write wakes the other
-	// process.
+	// writeSize is the maximum number of bytes in one write. Frames share a write, because each write wakes
+	// the other process.
 	writeSize = 64 << 10
 	// frameTimeout is how long the other end may take to read writeSize bytes, or to finish sending a frame.
 	frameTimeout = 30 * time.Second
@@ -110,8 +110,8 @@ func (l *Link) queueFrame(name string, call uint64, body any, canWait bool) erro
 	return nil
 }
 
-// writeQueue writes the queued frames. It returns when the link is closing and the queue is empty, or when a write
-// fails.
+// writeQueue writes the queued frames. It returns when the link is closing and the queue is empty, or when
+// a write fails.
 func (l *Link) writeQueue() {
 	defer close(l.writerDone)
 	defer l.stopQueueing()

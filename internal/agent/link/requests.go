@@ -8,7 +8,7 @@ import secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 // StatusRequest asks for the status of the runner and its handlers.
 type StatusRequest struct {
 	returns[Report]
-	IsOnlyValues bool // the report has only Values, for which the runner reads no file
+	IsOnlyValues bool // report only Values, so that the runner reads no file
 }
 
 // Report is the status of the runner.
@@ -33,8 +33,8 @@ type Report struct {
 type EndingClient struct {
 	Name     string
 	End      int64 // in seconds since 1970
-	IsStored bool  // use does not extend the client
-	IsUrgent bool  // the end would probably surprise the operator
+	IsStored bool  // the client is never renewed, or does not save its renewals
+	IsUrgent bool  // the operator probably does not expect the expiry
 }
 
 // UnusedFile is a program or a settings file that has no effect.
@@ -42,7 +42,7 @@ type UnusedFile struct {
 	Record        *secgossipv1.UnusedFile
 	Filters       []string // filters of the handlers that the file would add
 	IsUnapplied   bool     // the file holds changed settings
-	MayBeIntended bool     // files like this one are usually no handlers
+	MayBeIntended bool     // probably not meant as a handler, such as a README
 }
 
 // Handler is the status of one handler.
@@ -83,7 +83,7 @@ type OutputRequest struct {
 
 func (r *OutputRequest) isValid() bool { return len(r.Raw) <= maxSignedMessageSize }
 
-// HistoryRequest asks for the past runs for a name, oldest first.
+// HistoryRequest asks for the past handler runs for an event or value name, oldest first.
 type HistoryRequest struct {
 	returns[[]*secgossipv1.PastRun]
 	Name string
@@ -102,15 +102,15 @@ type Discover struct {
 	Provider uint // index in the list of providers in the settings
 }
 
-// DiscoverResult holds the addresses that a provider printed. Addresses may contain valid entries even if Problem is
-// set.
+// DiscoverResult holds the addresses that a provider printed. Addresses may contain valid entries even if
+// Problem is set.
 type DiscoverResult struct {
 	Addresses      []string
 	Problem        string
 	Runs, Failures uint64 // totals of the provider
 }
 
-// ConfirmTrust follows new revocations and trust lists. When it returns, the runner applies them.
+// ConfirmTrust is sent after new revocations and trust lists. Its result confirms that the runner has applied them.
 type ConfirmTrust struct{ returns[struct{}] }
 
 // Invite carries an invitation that a client has signed. The runner verifies and stores it.

@@ -32,7 +32,7 @@ type Pool struct {
 	busyError *Error
 }
 
-// NewPool returns a pool for size calls. A further call fails at once with the text refusal.
+// NewPool returns a pool for size concurrent calls. If the pool is full, a call fails with the error text refusal.
 func NewPool(size int, refusal string) *Pool {
 	return &Pool{make(chan struct{}, size), &Error{Text: refusal, IsBusy: true}}
 }
@@ -83,9 +83,9 @@ type server struct {
 	cancel    context.CancelCauseFunc
 }
 
-// Serve runs the function for each message, one after the other, and passes results to Call. Only a function in a Pool
-// may therefore use Call or wait for long. Serve returns io.EOF if the link was closed, or else the first error. Before
-// that, it cancels the calls in the background and waits for them.
+// Serve runs the function for each message, one after the other, and passes results to Call. Only a function
+// in a Pool may therefore use Call or block for long. Serve returns io.EOF if the link was closed, or else
+// the first error. Before it returns, it cancels the background calls and waits for them.
 func (l *Link) Serve(functions ...Function) error {
 	s := &server{link: l, functions: make(map[string]Function, len(functions))}
 	for _, f := range functions {

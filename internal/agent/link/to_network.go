@@ -58,7 +58,7 @@ type NameServers struct{ Addresses []string }
 // LocalGroupAdmitted reports that the group of the setting local-group has access to the agent's socket.
 type LocalGroupAdmitted struct{}
 
-// Progress reports how far the handlers are with the events of clients.
+// Progress reports the state of the handler runs for user events.
 type Progress struct {
 	Outcomes    []Outcome // changed outcomes
 	BegunEvents []uint64  // numbers of the events for which every handler has begun its run or dropped the event
@@ -72,8 +72,7 @@ type Outcome struct {
 	Now   outcome.Outcome
 }
 
-// EventFilter lists the user events that have a handler. The network process does not need to forward other
-// events.
+// EventFilter lists the user events that have a handler. The network process does not need to forward other events.
 type EventFilter struct {
 	All   bool
 	Names []string // ignored if All is set
@@ -92,10 +91,11 @@ type Invitation struct {
 	Name, Inviter string   // the invited host and its inviter
 	Ends          int64    // expiry time, in Unix seconds
 	MayReplace    bool     // the inviting client may evict the current owner of Name
-	Hosts         int      // number of hosts, if several; Name is then a glob
+	Hosts         int      // maximum hosts of a shared invitation; Name is then a glob
 	UsedCount     int      // number of hosts that have used the invitation
 	Mark          [4]byte  // pki.ListMark of the trust lists when the invitation was created
 
-	// ClosedBy is the host or client whose revocation has closed the invitation, and ClosedReason describes that.
+	// If a revocation has closed the invitation, ClosedBy names the revoked host or client. ClosedReason is
+	// the explanation for the operator.
 	ClosedBy, ClosedReason string
 }

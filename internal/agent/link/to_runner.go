@@ -15,17 +15,16 @@ type ReadyNotice struct {
 	Port uint16
 }
 
-// WaitNotice reports that the agent's startup waits for an address or a certificate, or that the wait is
-// over.
+// WaitNotice reports that the agent's startup waits for an address or a certificate, or that the wait is over.
 type WaitNotice struct {
-	Setting string // bind, rpc-addr or metrics-addr; or Certificate
+	Setting string // bind, rpc-addr, metrics-addr or WaitForCertificate
 	Address string
 	IsInUse bool // another program uses the address; if false, the host lacks the address
 	IsOver  bool // the wait has ended
 }
 
-// WaitForCertificate is the value of WaitNotice.Setting while the agent waits for the renewal of an expired
-// certificate.
+// WaitForCertificate is the value of WaitNotice.Setting while the agent waits for the renewal of
+// an expired certificate.
 const WaitForCertificate = "certificate"
 
 func (n *WaitNotice) isValid() bool { return areTextsWithinSize(MaxName, n.Setting, n.Address) }
@@ -53,7 +52,7 @@ type SignedEvent struct {
 	Payload []byte // set if Raw contains only the payload's digest
 	Number  uint64 // identifies the event in Progress.BegunEvents
 
-	IsReplaced bool // coalescing has replaced the event, so the runner only records that
+	IsReplaced bool // coalescing has superseded the event, so no handler runs
 }
 
 func (e *SignedEvent) isValid() bool {

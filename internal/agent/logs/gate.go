@@ -5,8 +5,7 @@ import (
 	"sync"
 )
 
-// Gate is an io.Writer that buffers the startup log until Release, so that the banner comes first, as in
-// Serf.
+// Gate is an io.Writer that buffers the startup log until Release, so that the banner comes first, as in Serf.
 type Gate struct {
 	Output io.Writer
 

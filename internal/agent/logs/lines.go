@@ -19,9 +19,8 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
-// Lines is an io.Writer that writes log lines through a queue, so that a slow reader or a full disk never
-// blocks the agent. Lines that do not fit into the queue are dropped and counted. Call Close to flush the
-// queue.
+// Lines is an io.Writer that writes log lines through a queue, so that a slow reader or a full disk never blocks the
+// agent. Lines that do not fit into the queue are dropped and counted. Call Close to flush the queue.
 type Lines struct {
 	output io.Writer
 

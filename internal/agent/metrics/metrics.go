@@ -31,8 +31,9 @@ const (
 type Metric struct {
 	Name, Help string
 	Kind       Kind
-	// Label is the name of the label, or empty for a single value. Commas separate several names, and their values in
-	// the keys of Values. Peers must not be able to influence the number of label values.
+	// Label is the name of the label, or empty for a single value. With several labels, commas separate the
+	// names here and the label values in the keys of Values. Peers must not be able to influence the number
+	// of label values.
 	Label  string
 	Values map[string]float64 // keyed by label value; the key is "" if there is no label
 }
@@ -71,9 +72,8 @@ func Append(dst []byte, all []Metric) []byte {
 	return out.Bytes()
 }
 
-// Limits on the unauthenticated callers. A scrape is short, and its connection is closed afterwards. A peer
-// that occupies all connections blocks other scrapes until callTimeout, but does not affect the rest of the
-// agent.
+// Limits on the unauthenticated callers. A scrape is short, and its connection is closed afterwards. A peer that
+// occupies all connections blocks other scrapes until callTimeout, but does not affect the rest of the agent.
 const (
 	maxConnections = 8
 	callTimeout    = 5 * time.Second

@@ -90,8 +90,7 @@ func (p *process) listenOrWait(
 	return listener, err
 }
 
-// deferredListener is a net.Listener that binds its address as soon as the address exists and the port is
-// free.
+// deferredListener is a net.Listener that binds its address as soon as the address exists and the port is free.
 type deferredListener struct {
 	listen       func() (net.Listener, error)
 	placeholder  deferredAddr
@@ -133,8 +132,7 @@ func (p *process) listenLater(setting, address string, listen func() (net.Listen
 	}
 }
 
-// Accept waits until the address can be bound, and then for the next connection. Call it from a single
-// goroutine.
+// Accept waits until the address can be bound, and then for the next connection. Call it from a single goroutine.
 func (l *deferredListener) Accept() (net.Conn, error) {
 	for {
 		if inner := l.openListener(); inner != nil {

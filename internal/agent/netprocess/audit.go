@@ -22,14 +22,12 @@ const (
 	announceHeadInterval = time.Minute
 	// minWitnessInterval is the minimum time between two stored audit log heads of the same node.
 	minWitnessInterval = 30 * time.Second
-	// maxRecordsPerClient limits the audit records per second for the events and queries of one client.
-	// Otherwise a client that fires thousands of events could push the records of other clients out of the
-	// log.
+	// maxRecordsPerClient limits the audit records per second for the events and queries of one client. Otherwise a
+	// client that fires thousands of events could push the records of other clients out of the log.
 	maxRecordsPerClient = 20
 )
 
-// auditor writes the audit log, which records each change and each refused request with the responsible
-// client.
+// auditor writes the audit log, which records each change and each refused request with the responsible client.
 type auditor struct {
 	dir string
 	log *audit.Log // nil if there is no audit log
@@ -96,8 +94,8 @@ func (a *auditor) addRecord(r audit.Record) {
 	a.log.Add(r)
 }
 
-// unauditedPrefixes lists the prefixes of RPC method names whose allowed calls get no audit record without a target.
-// These methods are read-only, or they are recorded later with more details.
+// unauditedPrefixes lists prefixes of RPC method names. An allowed call of such a method is audited only if
+// it has a target. These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{
 	"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue",
 	"TakeTrustList", "FetchTrust",
@@ -159,8 +157,8 @@ func (a *auditor) auditEventOrQuery(action string, client caller, name string, i
 	a.addRecord(record)
 }
 
-// flushCounts resets the per-second counts. It writes one summary record for each client that exceeded
-// maxRecordsPerClient.
+// flushCounts resets the per-second counts. It writes one summary record for each client
+// that exceeded maxRecordsPerClient.
 func (a *auditor) flushCounts() {
 	a.mu.Lock()
 	ended := a.counts
@@ -187,7 +185,7 @@ func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) 
 	}
 	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
 	a.lastWitnessed[node] = now
-	// Not a.add, so that it triggers no announcement.
+	// Bypass addRecord, so that this record does not trigger an announcement of the local head.
 	a.log.Add(audit.WitnessRecord(node, audit.Head{Number: record, Hash: hash}))
 }
 
@@ -218,8 +216,8 @@ func (a *auditor) auditHead() audit.Head {
 	return a.log.Head()
 }
 
-// witnessedHeads returns the encoded audit log heads that this node has stored for the named node. It answers
-// rpcauth.WitnessQuery.
+// witnessedHeads returns the encoded audit log heads that this node has stored for the named node.
+// It answers rpcauth.WitnessQuery.
 func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
 	a.readMu.Lock()
 	defer a.readMu.Unlock()

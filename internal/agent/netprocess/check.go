@@ -29,46 +29,47 @@ func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
 			socket.Close()
 		}
 	}()
-	var figures netip.AddrPort // invalid if metrics are off or use a Unix socket
+	var metricsAddr netip.AddrPort // invalid if metrics are off or use a Unix socket
 	if chosen.Metrics.Network == "tcp" {
-		figures, _ = netip.ParseAddrPort(chosen.Metrics.Addr) // Parse has validated it
+		metricsAddr, _ = netip.ParseAddrPort(chosen.Metrics.Addr) // Parse has validated it
 	}
-	for _, one := range []struct {
+	for _, port := range []struct {
 		flag string
 		addr netip.AddrPort
-	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddrSetting, figures}} {
-		if !one.addr.IsValid() {
+	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddrSetting, metricsAddr}} {
+		if !port.addr.IsValid() {
 			continue // not set, or Parse has reported the error
 		}
-		sockets, err := tryAddress(one.addr, one.flag == "bind")
+		sockets, err := tryAddress(port.addr, port.flag == "bind")
 		open = append(open, sockets...)
 		// Only the metrics port is opened before the agent drops its privileges.
-		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddrSetting && one.addr.Port() > 0 && one.addr.Port() < ports.FirstUnprivileged() {
+		if err == nil && os.Geteuid() == 0 && port.flag != metricsAddrSetting &&
+			port.addr.Port() > 0 && port.addr.Port() < ports.FirstUnprivileged() {
 			err = syscall.EACCES // the agent drops root's privileges before it listens
 		}
 		switch {
-		case err == nil, isPortInUse(err) && isOwnAgentListening(at, one.addr):
+		case err == nil, isPortInUse(err) && isOwnAgentListening(at, port.addr):
 		case isAddressMissing(err):
-			err = fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err)
-			problems = append(problems, problem.InSetting(one.flag, err))
+			err = fmt.Errorf("%s: address %s is not on this host now%.0w", port.flag, port.addr.Addr(), err)
+			problems = append(problems, problem.InSetting(port.flag, err))
 		case isPortInUse(err):
-			taken := portInUseError(one.flag, one.addr)
-			pid := ports.Listener(one.addr.String())
+			taken := portInUseError(port.flag, port.addr)
+			pid := ports.Listener(port.addr.String())
 			if pid == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
 				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
 			} else {
-				program := ports.Program(one.addr.String())
+				program := ports.Program(port.addr.String())
 				taken.Next = ports.AppendProgramToHint(taken.Next, program)
 				if program != "" && pid != "" {
-					held := problem.AddressHeld.New(taken.Err, program, pid, one.flag)
+					held := problem.AddressHeld.New(taken.Err, program, pid, port.flag)
 					held.Err, taken.Err = taken.Err, &held
 				}
 			}
 			problems = append(problems, taken)
 		case errors.Is(err, fs.ErrPermission):
-			problems = append(problems, portDeniedError(one.flag, one.addr, err))
+			problems = append(problems, portDeniedError(port.flag, port.addr, err))
 		default:
-			problems = append(problems, problem.InSetting(one.flag, fmt.Errorf("%s: %w", one.flag, err)))
+			problems = append(problems, problem.InSetting(port.flag, fmt.Errorf("%s: %w", port.flag, err)))
 		}
 	}
 	if chosen.Metrics.Network == "unix" {

@@ -138,8 +138,7 @@ func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
 	}
 	next := memberChange{kind: kind, member: m}
 	c.mu.Lock()
-	// Large tags arrive as an update shortly after the join. That update must not hide the pending join
-	// event.
+	// Large tags arrive as an update shortly after the join. That update must not hide the pending join event.
 	if before, ok := c.pendingChanges[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
 		next.kind, next.hasUpdate = before.kind, true
 	}
@@ -155,7 +154,8 @@ func (c *memberCoalescer) emitPending() {
 	byKind := make(map[string][]secgossip.Member)
 	for key, ch := range pending {
 		if key.extraKind == "" {
-			// A temporary host that has stopped leaves a second time when it vanishes, so that lists drop it.
+			// Deliver the second leave event of a temporary host that has vanished, so that handlers remove
+			// the host from their lists.
 			hasVanished := ch.member.State == secgossip.StateVanished
 			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate && !hasVanished {
 				if !ch.hasUpdate {

@@ -75,7 +75,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		}
 		bounding := confine.VerifyThreads(false, map[string]string{"CapBnd": confine.NoCapabilities}) == nil
 		layers := describeSandboxLayers(order, bounding, files, privileges, memory, calls)
-		return append(layers, describeRefusedAids(lifetime)...), nil
+		return append(layers, describeMissingFeatures(lifetime)...), nil
 	}
 }
 
@@ -113,8 +113,7 @@ const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID
 // memlockLimit is the RLIMIT_MEMLOCK in bytes that switchUser requests. It equals the default of systemd.
 const memlockLimit = 8 << 20
 
-// verifyConfinement checks that the kernel reports the expected user, capabilities and seccomp mode for every
-// thread.
+// verifyConfinement checks that the kernel reports the expected user, capabilities and seccomp mode for every thread.
 func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	want := make(map[string]string)
 	if order.SwitchUser {
@@ -141,9 +140,9 @@ func verifyMemoryProtection() error {
 	return nil
 }
 
-// describeRefusedAids returns a missing layer for each kernel feature that the agent had to replace. lifetime is the
-// error of setting the parent death signal.
-func describeRefusedAids(lifetime error) (missing []handler.Layer) {
+// describeMissingFeatures returns a layer for each kernel feature that is unavailable, so that the agent uses
+// a fallback. lifetime is the error from setting the parent death signal.
+func describeMissingFeatures(lifetime error) (missing []handler.Layer) {
 	if lifetime != nil {
 		missing = append(missing, handler.Layer{
 			Name: "lifetime", Detail: fmt.Sprintf("no parent death signal (%v); ends when its link closes", lifetime),

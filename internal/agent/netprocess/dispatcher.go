@@ -17,8 +17,7 @@ type callDispatcher struct {
 	handler    atomic.Pointer[http.Handler]
 }
 
-// setWaitReason sets the error text that clients receive until the node runs. An empty text selects a generic
-// message.
+// setWaitReason sets the error text that clients receive until the node runs. An empty text selects a generic message.
 func (c *callDispatcher) setWaitReason(why string) { c.waitReason.Store(&why) }
 
 // setHandler forwards all further calls to handler.

@@ -14,11 +14,11 @@ func endingClientProblems(report *link.Report) (all []problem.Problem) {
 		if client.IsStored {
 			kind = problem.StoredClientEnds
 		}
-		one := kind.New(client.Name, time.Unix(client.End, 0).UTC().Format("2006-01-02 15:04 UTC"))
+		found := kind.New(client.Name, time.Unix(client.End, 0).UTC().Format("2006-01-02 15:04 UTC"))
 		if !client.IsUrgent {
-			one.Severity = problem.Advice
+			found.Severity = problem.Advice
 		}
-		all = append(all, one)
+		all = append(all, found)
 	}
 	return all
 }

@@ -29,9 +29,8 @@ type enrollServer struct {
 	seenPreambles slots.DigestCache // accepted connection preambles, to reject replays
 }
 
-// matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
-// preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
-// calls.
+// matchPreamble returns the function that serves a connection with this preamble. It returns nil if the preamble is a
+// replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of calls.
 func (s *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.EnrollHandler {
 	if !s.isReady.Load() {
 		return nil
@@ -67,8 +66,7 @@ func (s *enrollServer) serveEnrollee(conn *tls.Conn, invitation link.Invitation,
 		}, s.preambleSecret)
 }
 
-// preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to
-// members.
+// preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to members.
 func (s *enrollServer) preambleSecret() ([]byte, error) {
 	secret := bytes.NewBuffer(make([]byte, 0, 32))
 	_, err := s.process.identity.Keyring.Keyring().Knock().WriteTo(secret)
@@ -146,7 +144,8 @@ func (p *process) rpcAddressesFor(local net.Addr) []string {
 // enrolled hosts may belong to an attacker.
 func (p *process) warnInvitationExhausted(invitation link.Invitation, source net.Addr) {
 	id := rpcauth.InvitationName(invitation.Host)
-	// The host chooses its name, so a name that a member already has must not end the warning.
+	// The warning ends when the refused host joins. The host chooses its own name, so an existing member with
+	// that name does not count.
 	_, isTaken := p.node.Member(invitation.Name)
 	hasJoined := func() bool {
 		_, isMember := p.node.Member(invitation.Name)

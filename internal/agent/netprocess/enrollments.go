@@ -14,12 +14,10 @@ import (
 // another keeper is down. The runner stores the local list.
 
 const (
-	// A keeper requests the lists of other keepers firstExchangeDelay after startup, and then every
-	// exchangeInterval.
+	// A keeper requests the lists of other keepers firstExchangeDelay after startup, and then every exchangeInterval.
 	firstExchangeDelay = 10 * time.Second
 	exchangeInterval   = 10 * time.Minute
-	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the
-	// exchange.
+	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the exchange.
 	exchangeTimeout = 2 * time.Second
 	// backgroundExchangeTimeout applies if no client waits. It is enough for a link with long round trips.
 	backgroundExchangeTimeout = 30 * time.Second

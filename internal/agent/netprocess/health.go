@@ -14,8 +14,7 @@ const (
 	healthReportInterval = time.Minute     // maximum time between reports; a third of systemd's WatchdogSec
 )
 
-// reportHealth sends the number of live members and the current problems to the runner, until the agent
-// stops.
+// reportHealth sends the number of live members and the current problems to the runner, until the agent stops.
 func (p *process) reportHealth(l *link.Link) {
 	var last *link.Health
 	var lastReport time.Time

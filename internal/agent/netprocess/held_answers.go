@@ -13,9 +13,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// holdAnswer waits until the answer to a built-in query is due. It returns false if the query or the agent ends first.
-// Only a held query waits: see package await.
-func (p *process) holdAnswer(q secgossip.Query) bool {
+// awaitAnswerDue delays the answer to a built-in query while the handlers that it asks about are busy. Only
+// queries that match outcome.IsHeldQuery wait. awaitAnswerDue returns false if the query ends or the agent
+// stops first.
+func (p *process) awaitAnswerDue(q secgossip.Query) bool {
 	node := p.runner.answers.Load().Node.Load()
 	if node == nil || !outcome.IsHeldQuery(q.Name, q.Timeout) {
 		return true
@@ -37,7 +38,8 @@ func (p *process) holdAnswer(q secgossip.Query) bool {
 	})
 }
 
-// outcomeState returns reply.Running while handlers have not finished the first event of a question.
+// outcomeState returns reply.Running while handlers have not finished the first event in question, which is a
+// list of event IDs. Otherwise it returns reply.Answer.
 func (r *runnerClient) outcomeState(question []byte) reply.Kind {
 	if len(question) >= len(outcome.ID{}) && r.outcomes.Lookup(outcome.ID(question)).WaitingCount > 0 {
 		return reply.Running
@@ -45,8 +47,8 @@ func (r *runnerClient) outcomeState(question []byte) reply.Kind {
 	return reply.Answer
 }
 
-// valueState returns reply.Busy until the handlers can start for a value, and reply.Running until they have ended. The
-// Lamport time of the query is the number of the awaited value.
+// valueState returns the state of the handlers for the value in q. That is reply.Busy before they can start,
+// reply.Running until they have ended, and then reply.Answer. q.LTime holds the number of the awaited value.
 func (r *runnerClient) valueState(node *secgossip.Node, q secgossip.Query) reply.Kind {
 	value, _ := node.Value(string(q.Payload))
 	if value.Number < q.LTime {

@@ -15,12 +15,12 @@ import (
 // historyFile is the file in state/ with the events of the last day, which `secgossip ui` shows.
 const historyFile = "history"
 
-// historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
+// historyInterval is the time between two writes of historyFile. A crash loses the records since the last write.
 const historyInterval = time.Minute
 
-// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine
-// stores it every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the
-// agent.
+// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a
+// goroutine stores it every historyInterval and when the agent stops. The history is only displayed, so
+// errors do not stop the agent.
 func (p *process) persistEventHistory(hub *service.Hub) {
 	path := filepath.Join(p.stateDir.State(), historyFile)
 	encoded, err := os.ReadFile(path)

@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// closedInvitationProblems returns advice for each shared invitation that an eviction has closed, until the keeper has
-// an open invitation for the same names. An eviction at another keeper cannot report the invitation.
+// closedInvitationProblems returns advice for each shared invitation that an eviction has closed. The advice
+// ends when this keeper has an open invitation for the same names. It is needed because an eviction at
+// another keeper cannot list this keeper's invitations in its result.
 func (p *process) closedInvitationProblems() (all []problem.Problem) {
 	pending := service.PendingInvitations(p.runner.Invitations(), p.identity.Trust, time.Now())
 	for _, invitation := range pending {

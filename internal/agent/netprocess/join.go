@@ -198,15 +198,14 @@ func (p *process) retryJoin() error {
 	}
 }
 
-// rejoinLoop periodically joins the targets again while this node is alone or members are missing. The stored addresses
-// of these members may be outdated, so that only a new lookup finds them. A node that the cluster has rejected makes no
-// attempt.
+// rejoinLoop periodically joins the targets again while this node is alone or members are missing. The stored
+// addresses of these members may be outdated, so that only a new lookup finds them. A node that the cluster
+// has rejected makes no attempt.
 func (p *process) rejoinLoop(places []string) {
 	series := joiner{process: p, targets: places}
 	for len(places) > 0 && retry.Sleep(p.ctx, withJitter(p.settings.RetryInterval)) {
 		live, missing := p.countMembers()
-		// Each live member tries with probability 1/(live+1), so that the cluster makes about one attempt per
-		// interval.
+		// Each live member tries with probability 1/(live+1), so that the cluster makes about one attempt per interval.
 		if p.node.ShutOut() != nil || live > 0 && (missing == 0 || rand.N(live+1) > 0) {
 			continue
 		}

@@ -122,14 +122,14 @@ func (p *process) collectMetrics() []metrics.Metric {
 	for _, found := range p.node.ListProblems() {
 		if found.Severity != problem.Advice && found.Code != problem.TemporaryNoAnswer.Code { // these need no operator
 			problems[string(found.Kind)]++
-			// Other hosts cannot add label values, because only known codes and kinds count.
+			// Map unknown codes and kinds to fixed labels, so that other hosts cannot add label values.
 			problemsByCode[problem.DeclarationOf(found.Code).Code+","+string(found.Kind)]++
 		}
 	}
 	ends := map[string]float64{"node": float64(f.Until.Unix())}
-	for _, one := range p.node.Authorities() { // keep the earliest expiry of each class
-		if end := float64(one.NotAfter.Unix()); ends[one.Class] == 0 || end < ends[one.Class] {
-			ends[one.Class] = end
+	for _, authority := range p.node.Authorities() { // keep the earliest expiry of each class
+		if end := float64(authority.NotAfter.Unix()); ends[authority.Class] == 0 || end < ends[authority.Class] {
+			ends[authority.Class] = end
 		}
 	}
 	gossip, rpc := countsToFloats(f.Counters), countsToFloats(p.rpcCounters())

@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// mdnsQueryInterval is how often the agent searches the local network for nodes. Serf uses the same
-	// interval.
+	// mdnsQueryInterval is how often the agent searches the local network for nodes. Serf uses the same interval.
 	mdnsQueryInterval = time.Minute
 	// ifaceRetryInterval is how often the agent checks for the configured mDNS interface while it is missing.
 	// At boot, a wireless interface may appear after the agent has started.

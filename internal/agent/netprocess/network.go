@@ -59,7 +59,7 @@ func serveRunner(l *link.Link, lost func()) *controller {
 			link.OnMessage(func(m *link.StartConfig) error { offerCommand(c.orders, m); return nil }),
 			link.OnMessage(func(m *link.Stop) error { c.cancelStartup(); offerCommand(c.stops, m); return nil }),
 			link.OnMessage(func(m *link.NameServers) error { c.servers.addresses.Store(&m.Addresses); return nil }),
-			// New tags wait for other members, so a reload must not delay the runner's other messages.
+			// A change of tags waits for other members, so reloads run in the background.
 			link.OnCall(link.NewPool(1, "the previous reload has not ended"), c.reloadAgent),
 		)...)
 		lost()
@@ -78,7 +78,8 @@ func offerCommand[M any](queue chan<- M, command M) {
 	}
 }
 
-// setReloadable waits for a reload in progress, and sets the agent that further reloads change. nil refuses them.
+// setReloadable sets the process to which later reloads apply. If p is nil, reloads fail. setReloadable first
+// waits for a reload in progress.
 func (c *controller) setReloadable(p *process) {
 	c.reloadMu.Lock()
 	defer c.reloadMu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// pendingEvents holds the keys of the events that were sent to the runner, by message number, until their
-// handlers have begun.
+// pendingEvents maps the message number of each event that was sent to the runner to the event's keys. An
+// entry is removed when the handlers of the event have begun.
 type pendingEvents struct {
 	mu             sync.Mutex
 	latestNumber   uint64

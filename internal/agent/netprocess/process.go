@@ -28,8 +28,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// process holds the state of the network process. Handlers and discovery providers belong to the runner
-// instead.
+// process holds the state of the network process. Handlers and discovery providers belong to the runner instead.
 type process struct {
 	settings   settings.Settings // settings at startup, without the handler settings
 	stateDir   homedir.StateDir

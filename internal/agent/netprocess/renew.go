@@ -116,12 +116,10 @@ func (p *process) requestRenewalAfterExpiry(ctx context.Context, request []byte)
 	return answer, nil
 }
 
-// clientRenewalInterval is how often the agent checks whether the client certificate in its home is due for
-// renewal.
+// clientRenewalInterval is how often the agent checks whether the client certificate in its home is due for renewal.
 const clientRenewalInterval = time.Minute
 
-// renewClientLoop renews the client certificate in the home through a keeper whenever it is due, until the agent
-// stops.
+// renewClientLoop renews the client certificate in the home through a keeper whenever it is due, until the agent stops.
 func (p *process) renewClientLoop() {
 	for range pace.TickFromNow(p.ctx, clientRenewalInterval) {
 		if err := p.renewClientNow(p.ctx); err != nil && p.ctx.Err() == nil {

@@ -24,8 +24,8 @@ func (p *process) handleRevocations(revocations []secgossip.Revocation) {
 	p.runInBackground(p.forwardTrust)
 }
 
-// handleNewTrustList records a new trust list in the audit log, and sends it to the runner. It also wakes the renewer,
-// because the list may have ended the issuer of this node.
+// handleNewTrustList records a new trust list in the audit log, and sends it to the runner. It also wakes the
+// renewer, because the list may have invalidated the issuer of this node's certificate.
 func (p *process) handleNewTrustList() {
 	trust := p.identity.Trust
 	list := trust.CombinedTrustList()
@@ -40,8 +40,8 @@ func (p *process) handleNewTrustList() {
 	})
 }
 
-// forwardTrust sends new revocations and trust lists to the runner, so that the queued events of their clients do
-// not run.
+// forwardTrust sends new revocations and trust lists to the runner, so that queued events of revoked clients
+// do not run.
 func (p *process) forwardTrust() {
 	if err := p.runner.sendTrust(); err != nil && p.ctx.Err() == nil {
 		p.logger.Warn("cannot send revocations to the runner", "error", err)

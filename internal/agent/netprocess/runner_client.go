@@ -33,7 +33,7 @@ type runnerClient struct {
 	filter      atomic.Pointer[link.EventFilter]
 	lastStatus  atomic.Pointer[link.Report]
 	providers   [link.MaxProviders]atomic.Pointer[link.DiscoverResult] // latest result of each provider
-	// holds a token during a call with a large result
+	// statusSlot is a semaphore that allows one callWithLargeResult at a time.
 	statusSlot chan struct{}
 
 	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket

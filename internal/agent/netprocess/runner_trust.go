@@ -54,7 +54,8 @@ func (r *runnerClient) applyRevocations(signed [][]byte) error {
 	return nil
 }
 
-// confirmTimeout limits the wait for link.ConfirmTrust. A member that waits for the sync tries again after an error.
+// confirmTimeout limits the wait for the result of link.ConfirmTrust. After a timeout, the member that waits
+// for the confirmation retries.
 const confirmTimeout = 3 * time.Second
 
 // revocationCheckInterval is the minimum time between two checks for new revocations while events are sent.

@@ -7,8 +7,8 @@ import (
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
-// A start allocates about 5 MiB, and Go collects garbage from 4 MiB on. That collection would delay the first calls by
-// several milliseconds. startGCPercent raises the threshold to 8 MiB for startDuration.
+// Startup allocates about 5 MiB, and Go starts its first garbage collection at 4 MiB. That collection would delay the
+// first calls by several milliseconds. startGCPercent raises the threshold to 8 MiB for startDuration.
 const (
 	startGCPercent = 200
 	startDuration  = time.Second

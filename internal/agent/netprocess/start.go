@@ -22,9 +22,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// maxLockedBuffers is the maximum number of secrets in locked memory. An agent holds two node keys, the key
-// of the keyring file, the preamble secret and four epoch keys. It needs twice as many buffers while it reads
-// files.
+// maxLockedBuffers is the maximum number of secrets in locked memory. An agent holds two node keys, the key of the
+// keyring file, the preamble secret and four epoch keys. It needs twice as many buffers while it reads files.
 const maxLockedBuffers = 16
 
 // confineFunc drops the privileges of this process before the gossip and RPC ports are opened. It returns the
@@ -137,7 +136,7 @@ func (p *process) startObserver(events *service.Hub, answers *service.AnswerForw
 		rootState: p.answerRootQuery,
 		answerBuiltin: func(q secgossip.Query, answer func([]byte) ([]byte, error)) {
 			p.runInBackground(func() {
-				if p.holdAnswer(q) {
+				if p.awaitAnswerDue(q) {
 					answers.AnswerBuiltin(q, answer)
 				}
 			})

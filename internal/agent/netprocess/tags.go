@@ -62,5 +62,5 @@ func (t *tags) update(node *secgossip.Node, set map[string]string, deleted []str
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return all, t.storeAndSend(node.Tags()) // not all, because a concurrent update may be newer
+	return all, t.storeAndSend(node.Tags()) // a concurrent update may have made `all` stale
 }

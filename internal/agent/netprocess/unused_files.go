@@ -30,8 +30,8 @@ func unusedFileProblems(report *link.Report) (all []problem.Problem) {
 	return all
 }
 
-// explainMissingHandler adds to progress the likely reasons why this host lacks a handler for the name. Commands ask
-// for them if a host has run no handler for an event or a value.
+// explainMissingHandler adds to progress the likely reasons why no handler matches its name: unused files,
+// and a handler with a similar name. Commands show these reasons if a host has run no handler.
 func explainMissingHandler(progress *secgossipv1.ValueProgress, report *link.Report) {
 	event := handler.Event{Kind: handler.KindUser, Name: progress.GetName()}
 	value := handler.Event{Kind: handler.KindValue, Name: progress.GetName()}
@@ -56,7 +56,7 @@ func explainMissingHandler(progress *secgossipv1.ValueProgress, report *link.Rep
 	progress.SimilarName = scalar.NearestWord(event.Name, otherNames)
 }
 
-// specOfFilters returns a handler without a program that has the valid filters among texts.
+// specOfFilters parses texts as filters and returns them in an otherwise empty Spec. It skips invalid filters.
 func specOfFilters(texts []string) (spec handler.Spec) {
 	for _, text := range texts {
 		if filter, err := handler.ParseFilter(text); err == nil {

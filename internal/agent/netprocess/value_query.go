@@ -16,8 +16,8 @@ import (
 // maxLatestEvents is the maximum number of names in latestEvents.
 const maxLatestEvents = 1024
 
-// latestEvents holds for each name the latest received event whose payload could be the text of a value. A rollout
-// thus learns of a rollback that is still coalesced, queued or running. The zero value is ready for use.
+// latestEvents holds the latest received event of each name, if its payload could be the text of a value. A rollout
+// uses it to detect a rollback event whose handlers have not finished. The zero value is ready to use.
 type latestEvents struct {
 	mu     sync.Mutex
 	byName map[string]reconcile.Event
@@ -49,8 +49,9 @@ func (l *latestEvents) lookUp(name string) reconcile.Event {
 	return l.byName[name]
 }
 
-// answerValueQuery answers rpcauth.ValueQuery. A query that requests acknowledgements also gets the history or the
-// output of the runs. No other field can mark that request, because older members would not forward the query.
+// answerValueQuery answers rpcauth.ValueQuery. If q.Ack is set, the answer also contains the run history or,
+// for a query to a few named hosts, the output of the runs. Ack serves as this flag because older members
+// would not forward a query with a new field.
 func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
 	progress, err := r.readProgress(string(q.Payload))
 	switch {

@@ -32,7 +32,7 @@ func (p *process) auditValueChanges(changed []secgossip.Value) {
 // forwardValues sends the values to the runner after each change, until the agent stops.
 func (p *process) forwardValues() {
 	for hadValues := false; ; {
-		// IsCurrent is read first, so that it never describes values that were read before the comparison.
+		// Read IsCurrent before the values, so that outdated values are never marked as current.
 		values := &link.Values{IsCurrent: p.node.HasCurrentValues()}
 		if values.Items = p.node.SignedValues(); hadValues || len(values.Items) > 0 {
 			err := p.runner.sendTrust() // the runner needs it to verify the values

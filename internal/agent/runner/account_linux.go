@@ -105,8 +105,7 @@ func lookUpUser(name string) (uid, gid int, err error) {
 	return uid, gid, errors.Join(uidErr, gidErr)
 }
 
-// nobodyUID is the uid of DefaultHandlerUser if that account does not exist. Package handler uses the same
-// value.
+// nobodyUID is the uid of DefaultHandlerUser if that account does not exist. Package handler uses the same value.
 const nobodyUID = 65534
 
 // checkDistinctFromHandlers returns an error if a handler or a provider would run as the user of the network

@@ -10,8 +10,8 @@ import (
 const (
 	// maxEndingClients is the maximum number of clients in a report.
 	maxEndingClients = 8
-	// pausePerToken is the pause between two searches for ending clients, for each token that was read. It keeps the
-	// load low on a keeper with thousands of clients.
+	// pausePerToken, multiplied by the number of tokens, is the pause between two searches for expiring
+	// clients. It keeps the load low on a keeper with thousands of clients.
 	pausePerToken = 20 * time.Millisecond
 )
 
@@ -37,9 +37,9 @@ func (r *Runner) reportEndingClients(now time.Time) []link.EndingClient {
 	}
 	e.found, e.nextSearch = nil, now.Add(time.Duration(len(tokens))*pausePerToken)
 	all := r.home.FindEndingClients(r.stateDir, tokens, r.issuer.trust, now)
-	for _, one := range all[:min(len(all), maxEndingClients)] {
+	for _, client := range all[:min(len(all), maxEndingClients)] {
 		e.found = append(e.found, link.EndingClient{
-			Name: string(one.Name), End: one.End.Unix(), IsStored: one.IsStored, IsUrgent: one.IsUrgent,
+			Name: string(client.Name), End: client.End.Unix(), IsStored: client.IsStored, IsUrgent: client.IsUrgent,
 		})
 	}
 	return e.found

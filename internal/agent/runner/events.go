@@ -44,7 +44,8 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 	return nil
 }
 
-// dispatchEvent passes an event to the handlers, including a program that was just copied to the folder of handlers.
+// dispatchEvent passes an event to the handlers. It first waits for an update of the folder of handlers, so
+// that a newly copied program receives the event.
 func (r *Runner) dispatchEvent(e handler.Event) {
 	r.folder.awaitUpdate()
 	r.handlers.Dispatch(e)

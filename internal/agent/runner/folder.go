@@ -67,12 +67,12 @@ func (r *Runner) updateFolder(l *link.Link) error {
 	if slices.Equal(files, r.folder.files) {
 		return nil
 	}
-	if isFirst { // the handlers have just started from these files, so events and calls need not wait
+	if isFirst { // the handlers already match these files, so events need not wait
 		return r.applyFolderHandlers(l, files)
 	}
 	r.folder.updateMu.Lock()
 	defer r.folder.updateMu.Unlock()
-	// The network process must not discard an event for a new program meanwhile.
+	// Request all events during the update, because a new program may handle any name.
 	if err := l.Send(&link.EventFilter{All: true}); err != nil {
 		return err
 	}

@@ -25,8 +25,7 @@ func (r *Runner) handleHealth(m *link.Health) error {
 	return nil
 }
 
-// statusLine returns the text for `systemctl status`: the cluster membership, the handlers and the first
-// problem.
+// statusLine returns the text for `systemctl status`: the cluster membership, the handlers and the first problem.
 func (r *Runner) statusLine() string {
 	return formatStatusLine(string(r.publicIdentity.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
 }

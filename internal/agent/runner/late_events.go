@@ -61,7 +61,7 @@ func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	latest := o.latestByName[e.Name]
-	// After a correction of the clocks, new events cannot exceed the Lamport times from before.
+	// A stored Lamport time in the future stems from a wrong clock. Replace it, or all new events would be late.
 	if e.LTime >= latest.ltime || latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
 		latest = latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
 		if now.Before(e.Issued) {
@@ -128,8 +128,9 @@ func (o *eventOrder) noteOutcome(s storedOutcome) {
 	}
 }
 
-// restore loads the outcomes from before a restart, oldest change first. If the file was too short for all outcomes,
-// waiting events do not count as latest. Earlier events may then be delivered again without an outcome.
+// restore rebuilds the order from the stored outcomes, which are sorted oldest first. If the list is full,
+// older outcomes may be missing, and their events may be delivered again. restore then ignores the Lamport
+// times of unfinished events, so that those older events do not count as late.
 func (o *eventOrder) restore(all []storedOutcome) {
 	for _, s := range all {
 		o.noteOutcome(s)

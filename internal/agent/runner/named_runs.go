@@ -34,7 +34,8 @@ func (r *Runner) listOutput(_ context.Context, m *link.OutputRequest) (list []*s
 	return list, nil
 }
 
-// encodeOutput converts a run. The notes count as output, because they quote its paths and messages.
+// encodeOutput converts a run for the API. The run's notes are treated as output, because they quote paths
+// and messages of the program.
 func encodeOutput(run handler.RunState, isReadable bool) *secgossipv1.RunOutput {
 	shown := &secgossipv1.RunOutput{
 		Id: run.Event.EventID, Handler: uint32(run.Handler), Begin: timestamp(run.Begin), Text: run.Text,

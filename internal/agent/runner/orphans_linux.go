@@ -41,8 +41,7 @@ func reapOrphans(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// endedChild identifies a zombie child. The start time distinguishes it from a later process with the same
-// pid.
+// endedChild identifies a zombie child. The start time distinguishes it from a later process with the same pid.
 type endedChild struct {
 	pid       int
 	startTime string

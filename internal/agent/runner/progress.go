@@ -73,8 +73,8 @@ func (p *progress) noteBegun(e handler.Event) {
 	p.noteHandlersBegun(e.Number)
 }
 
-// endLostRuns counts the runs as cut short that began before the restart and left neither a result nor a trace. Call
-// it after handler.Runner.Repeat, which accounts for the other runs.
+// endLostRuns marks runs as cut short if they began before the restart and left neither a result nor a trace
+// file. Call it after handler.Runner.Repeat, which accounts for the other runs.
 func (p *progress) endLostRuns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,7 +154,7 @@ func (p *progress) sendReport() {
 	_ = sendProgress(l, outcomes, begun)
 }
 
-// postponeBegun keeps begun events for a later report, because their outcomes are not on disk.
+// postponeBegun keeps the numbers of begun events for a later report, because their outcomes are not on disk yet.
 func (p *progress) postponeBegun(numbers []uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,8 +198,8 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	return sendProgress(l, outcomes, nil)
 }
 
-// takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
-// interrupted. It returns the subtracted number, so that each handler counts once.
+// takeInterrupted reduces the event's count of interrupted handlers by at most handlers, and returns the
+// reduction. Callers use the result to avoid counting a handler twice.
 func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
 	interrupted := p.interruptions[id]
 	taken := min(handlers, interrupted.handlers)
@@ -247,8 +247,8 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 
 // noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
 //
-// A power cut can restore the trace file of a run that has a result. So noteCutShort ignores an event with a result.
-// endLostRuns, the next delivery or expireInterrupted counts the other handlers of that event.
+// It ignores an event that already has a result, because a power cut can bring back the trace file of a finished run.
+// The other handlers of that event are counted by endLostRuns, the next delivery or expireInterrupted.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 		if p.interruptions[id].line.value.Runs > 0 || o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
@@ -309,7 +309,7 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 // finishHandler decrements the waiting handlers of an event and applies f to its outcome.
 func (p *progress) finishHandler(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-		o.WaitingCount = max(1, o.WaitingCount) - 1 // WaitingCount is 0 if the Book has evicted the event
+		o.WaitingCount = max(1, o.WaitingCount) - 1 // avoids an underflow if p.outcomes has dropped the entry
 		f(id, o)
 	})
 }

@@ -31,7 +31,7 @@ const (
 	applyTimeout = 20 * time.Second
 )
 
-// maxReloads is the maximum number of reloads that clients have requested and that have not ended.
+// maxReloads is the maximum number of unfinished reload requests from clients.
 const maxReloads = 8
 
 // queueReload requests a reload that no client waits for, unless such a reload is queued.

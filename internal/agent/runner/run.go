@@ -29,8 +29,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
-// exitTimeout is the time that the network process gets to leave the cluster and exit. After that it is
-// killed.
+// exitTimeout is the time that the network process gets to leave the cluster and exit. After that it is killed.
 const exitTimeout = 60 * time.Second
 
 // Host provides the functions that this package cannot import, because their packages can open sockets.
@@ -200,8 +199,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				r.queueReload()
 				continue
 			}
-			// Ignore a duplicate. A terminal or timeout(1) may send a signal to both the process and its
-			// group.
+			// Ignore a duplicate. A terminal or timeout(1) may send a signal to both the process and its group.
 			if now := time.Now(); s != last || now.Sub(lastSignal) > duplicateSignalWindow {
 				last, lastSignal = s, now
 			} else {

@@ -111,8 +111,9 @@ func (r *Runner) addRevocation(m *link.Revocation) error {
 	return nil
 }
 
-// confirmTrust returns after all earlier messages, because Serve keeps their order. The keeper of a value may be
-// among the revoked identities, so it verifies the values again. A revocation may also close invitations.
+// confirmTrust answers link.ConfirmTrust. Serve handles messages in order, so all earlier revocations are in
+// force. confirmTrust verifies the values again, because their keeper may be revoked. It also updates the
+// invitations, which a revocation may close.
 func (r *Runner) confirmTrust(context.Context, *link.ConfirmTrust) (struct{}, error) {
 	r.applyValues()
 	r.issuer.sendInvitations()

@@ -65,10 +65,10 @@ func encodeHandlerStatus(s handler.Stats) link.Handler {
 	shown.Filters = link.TruncateNames(shown.Filters[:min(len(shown.Filters), link.MaxName)])
 	m := link.Handler{Record: shown, Spec: link.TruncateText(s.Spec.String(), link.MaxText)}
 	m.Problem = link.NewError(s.Problem)
-	for _, one := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
+	for _, failure := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
 		m.Failures = append(m.Failures, link.Failure{
-			Event: link.TruncateText(one.Event, link.MaxName), Time: one.At.UnixMicro(),
-			Reason: link.TruncateText(one.Why, link.MaxName), IsOutdated: one.IsOutdated,
+			Event: link.TruncateText(failure.Event, link.MaxName), Time: failure.At.UnixMicro(),
+			Reason: link.TruncateText(failure.Why, link.MaxName), IsOutdated: failure.IsOutdated,
 		})
 	}
 	if !s.LastDropped.IsZero() {
@@ -120,7 +120,7 @@ func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*sec
 }
 
 // failingResults returns the unresolved failures. For each handler and event name, it returns the latest run
-// if that run failed or has notes. Both lists are sorted oldest first.
+// if that run failed or has notes. The argument and the result are sorted oldest first.
 func failingResults(results []handler.Result) (failing []handler.Result) {
 	type work struct {
 		handler     int

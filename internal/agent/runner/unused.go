@@ -44,7 +44,7 @@ func (r *Runner) reportUnusedFiles(report *link.Report) {
 		report.UnusedFiles = append(report.UnusedFiles, encodeUnusedFile(file, true))
 	}
 	_, skipped := inUse.WithFolderHandlers(settings.ListFolder(r.home))
-	var intended []link.UnusedFile // last, so that they displace no other file
+	var intended []link.UnusedFile // appended last, so that the limit drops these files first
 	unused := slices.Concat(r.folder.describeFailure(r.home), onDisk.MisnamedFiles, skipped, onDisk.MisplacedFiles)
 	for _, file := range unused {
 		if file.MayBeIntended {

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// maxNamesWithoutValue limits the names without a value in a status report. As many names can have a value.
+// maxNamesWithoutValue limits the entries in a status report for names that have no value.
 const maxNamesWithoutValue = 64
 
 // valueSet holds the values that the network process has sent. Only the goroutine of Serve uses it.
@@ -64,8 +64,8 @@ func (r *Runner) applyValues() {
 	r.progress.reportValueChange()
 }
 
-// reportValueChange makes the network process check the answers that it holds for values. That process also checks
-// them periodically, so the message may be dropped.
+// reportValueChange notifies the network process, so that it checks its delayed answers to value queries.
+// That process also checks them periodically, so the message may be dropped.
 func (p *progress) reportValueChange() {
 	if l := p.link(); l != nil {
 		_ = l.Offer(&link.Progress{HasValueChange: true})
@@ -79,8 +79,8 @@ func (r *Runner) retryRefusedValues() {
 	}
 }
 
-// listValueProgress returns the progress of the handlers with each value. It adds a record without an id and a state
-// for names that have no value, if a handler for such a value has run for an event.
+// listValueProgress returns the progress of the handlers for each value. It also lists names that have no
+// value if an event has run their value handler. These records have no id and no state.
 func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 	for _, v := range r.values.verifiedValues {
 		p := r.handlers.ValueProgress(v.event)

@@ -134,8 +134,8 @@ func keyOfEvent(e *rpcauth.Event) eventKey {
 // pruneInterval is the minimum time between two removals of expired entries.
 const pruneInterval = time.Minute
 
-// pruneIfDue prunes expired events. The runner calls it periodically, so that memory is also freed while no events
-// arrive.
+// pruneIfDue prunes expired events. The runner calls it periodically, so that memory is also freed while
+// no events arrive.
 func (v *eventVerifier) pruneIfDue() {
 	if now := v.now(); len(v.acceptedEvents) > 0 && v.timeSincePrune(now) >= pruneInterval {
 		v.pruneExpired(now)

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// awaitCondition calls try at intervals of pause until try returns true. A stop signal ends the wait with
-// link.ErrStartCanceled.
+// awaitCondition calls try at intervals of pause until try returns true. A stop signal ends the
+// wait with link.ErrStartCanceled.
 func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bool) error {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()

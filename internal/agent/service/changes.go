@@ -18,12 +18,12 @@ const (
 	// maxChangeStreams is the maximum number of FollowChanges calls. One client may use half of them.
 	maxChangeStreams = 64
 
-	// changeInterval is the time between two comparisons of the members in memory. A quick restart causes no member
-	// event, so the stream cannot use the Hub.
+	// changeInterval is how often FollowChanges polls the member list. It cannot use the Hub, because a quick
+	// restart of a member causes no member event.
 	changeInterval = 250 * time.Millisecond
 )
 
-// FollowChanges streams the changes after which a waiting client must ask hosts again.
+// FollowChanges streams changes of the cluster, so that a client that waits for hosts can repeat its query.
 func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChangesRequest,
 	stream secgossipv1connect.AgentServiceFollowChangesServerStream,
 ) error {
@@ -62,8 +62,8 @@ func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChan
 	return ctx.Err()
 }
 
-// compareMembers returns the sequence numbers of the records of the live members, and the difference to before. Each
-// run of an agent has a new record.
+// compareMembers returns the record sequence number of each live member, and the changes since the previous
+// result. A restarted agent has a new sequence number.
 func compareMembers(before map[string]uint64, members []secgossip.Member) (
 	current map[string]uint64, change *secgossipv1.FollowChangesResponse,
 ) {

@@ -12,8 +12,7 @@ type detachedResult[A any] struct {
 	err    error
 }
 
-// startDetached runs job in the background and returns a channel for its result. It fails if the agent is
-// stopping.
+// startDetached runs job in the background and returns a channel for its result. It fails if the agent is stopping.
 func startDetached[A any](s *service, job func() (A, error)) (<-chan detachedResult[A], error) {
 	done := make(chan detachedResult[A], 1)
 	started := s.Background(func() {

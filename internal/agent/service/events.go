@@ -14,8 +14,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// PrepareEvent returns the Lamport time for a new event, and whether the client may sign several events as a
-// batch.
+// PrepareEvent returns the Lamport time for a new event, and whether the client may sign several events as a batch.
 func (s *service) PrepareEvent(
 	context.Context, *secgossipv1.PrepareEventRequest,
 ) (*secgossipv1.PrepareEventResponse, error) {
@@ -42,8 +41,7 @@ func (s *service) FireEvent(
 	}, nil
 }
 
-// FireEvents broadcasts several events and returns a result for each. The caller must be the signer of all
-// events.
+// FireEvents broadcasts several events and returns a result for each. The caller must be the signer of all events.
 func (s *service) FireEvents(
 	ctx context.Context, req *secgossipv1.FireEventsRequest,
 ) (*secgossipv1.FireEventsResponse, error) {

@@ -57,8 +57,8 @@ func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) 
 	return listRuns(s.Runner, req)
 }
 
-// AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns, with shortened
-// output.
+// AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns,
+// with shortened output.
 func AnswerRunsQuery(runner Runner, question []byte) ([]byte, error) {
 	req := new(secgossipv1.ListRunsRequest)
 	if err := proto.Unmarshal(question, req); err != nil {

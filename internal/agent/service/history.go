@@ -24,7 +24,7 @@ const (
 // history holds shortened records of recent user events, and of members that failed, left or returned. The two lists
 // are separate, so that a burst of events does not remove the failure of a host. Each list is oldest first.
 type history struct {
-	events  [][]byte // encoded, because the small objects of 1,000 records would keep many pages of the heap in use
+	events  [][]byte // encoded, because 1,000 decoded records would fragment the heap
 	members []*secgossipv1.EventRecord
 	changes uint64 // number of records added so far
 }
@@ -48,8 +48,8 @@ func (h *history) addRecord(record *secgossipv1.EventRecord) {
 	}
 	kind := handler.Kind(record.GetMember().GetType())
 	for _, m := range record.GetMember().GetMembers() {
-		// After a restart, the agent reports a join for every member. Such a join does not mean that the member was
-		// absent.
+		// After a restart, the agent reports a join for every member. Such a join does not mean that the
+		// member was absent.
 		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave ||
 			kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
 			short := &secgossipv1.MemberEvent{Type: string(kind), Members: []*secgossipv1.Member{{Name: m.GetName()}}}

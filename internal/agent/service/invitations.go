@@ -91,8 +91,8 @@ func (s *service) invitationsClosedBy(revoked []secgossip.Revocation) (closed []
 	return closed
 }
 
-// PendingInvitations returns the invitations that the operator expects to work, sorted by expiry. They have neither
-// expired nor served all their hosts, and the operator has not ended them by their id or by a trust list.
+// PendingInvitations returns the invitations that the operator expects to work, sorted by expiry. It omits
+// invitations that are expired, used up, revoked by their id or invalidated by a trust list.
 func PendingInvitations(all []link.Invitation, trust *pki.Trust, now time.Time) []link.Invitation {
 	pending := slices.DeleteFunc(slices.Clone(all), func(invitation link.Invitation) bool {
 		issuance := pki.Issuance{
@@ -134,9 +134,8 @@ func ReplacementCommand(invitation link.Invitation, now time.Time) string {
 	return command + " " + shell.Quote(invitation.Name)
 }
 
-// NameConflictReason returns the reason why an invited host may not take the name of the node holder, or "" if it
-// may. Taking the name locks that node out, so mayReplace must state whether the inviting client may evict
-// the node.
+// NameConflictReason returns why an invited host may not take the name of the member holder, or "" if it may.
+// Taking the name locks that member out, so mayReplace must state whether the inviting client may evict it.
 func NameConflictReason(holder secgossip.Member, mayReplace bool) string {
 	switch {
 	case holder.Status.IsLive():

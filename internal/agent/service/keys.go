@@ -12,8 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// ListKeys lists the epochs (generations of the gossip key), newest first, and the epoch that each member
-// uses.
+// ListKeys lists the epochs (generations of the gossip key), newest first, and the epoch that each member uses.
 func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error) {
 	out := &secgossipv1.ListKeysResponse{
 		Keeper: s.Node.ActingKeeper(), RotateEveryS: uint64(s.Node.RotateEvery() / time.Second),
@@ -53,8 +52,7 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 	return out, nil
 }
 
-// RotateKeys starts a key rotation and streams its progress. The rotation continues even if the caller
-// disconnects.
+// RotateKeys starts a key rotation and streams its progress. The rotation continues even if the caller disconnects.
 func (s *service) RotateKeys(
 	ctx context.Context, req *secgossipv1.RotateKeysRequest,
 	stream secgossipv1connect.AgentServiceRotateKeysServerStream,

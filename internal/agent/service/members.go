@@ -35,8 +35,7 @@ func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secg
 			return nil, connect.NewError(connect.CodeInvalidArgument,
 				fmt.Sprintf("address %.64q: 1 to %d bytes", address, maxAddress))
 		}
-		// Clients must not be able to run programs on this host. Only the settings may name a discovery
-		// provider.
+		// Clients must not be able to run programs on this host. Only the settings may name a discovery provider.
 		if _, _, ok := discover.ParseProviderTarget(address); ok {
 			return nil, connect.NewError(connect.CodeInvalidArgument,
 				fmt.Sprintf("address %.64q: %v", address, discover.ErrProviderNotAllowed))

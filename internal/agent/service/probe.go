@@ -8,8 +8,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// ProbeMembers asks other members to test whether they can reach this node. It fails while another call is in
-// progress.
+// ProbeMembers asks other members to test whether they can reach this node. It fails while another call is in progress.
 func (s *service) ProbeMembers(
 	ctx context.Context, _ *secgossipv1.ProbeMembersRequest,
 ) (*secgossipv1.ProbeMembersResponse, error) {

@@ -41,7 +41,7 @@ func newRefusal(status connect.Code, err error) error {
 	return refusal
 }
 
-// newNameRefusal returns the RPC error for an invitation whose name belongs to holder.
+// newNameRefusal returns the RPC error for an invitation with a name that the member holder already has.
 func newNameRefusal(holder secgossip.Member, reason string) error {
 	declared := problem.NameTaken
 	if holder.Status.IsLive() {
@@ -50,7 +50,8 @@ func newNameRefusal(holder secgossip.Member, reason string) error {
 	return newRefusal(connect.CodeAlreadyExists, declared.Explain(errors.New(reason)))
 }
 
-// newValueRefusal returns the RPC error for a value that was not set. Only a keeper refuses a value by itself.
+// newValueRefusal returns the RPC error for a value that was not set. On a node that is not a keeper, the
+// error gets the code of problem.NoKeeper.
 func (s *service) newValueRefusal(err error) error {
 	if self, _ := s.Node.Member(string(s.Node.Name())); !self.Keeper {
 		err = problem.NoKeeper.Explain(err)

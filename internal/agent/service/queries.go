@@ -13,8 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// PrepareQuery returns the node name, default timeout and Lamport time for a new query, and the member
-// counts.
+// PrepareQuery returns the node name, default timeout and Lamport time for a new query, and the member counts.
 func (s *service) PrepareQuery(
 	context.Context, *secgossipv1.PrepareQueryRequest,
 ) (*secgossipv1.PrepareQueryResponse, error) {
@@ -32,8 +31,7 @@ func (s *service) PrepareQuery(
 	return out, nil
 }
 
-// AskQuery broadcasts a query and streams the replies as they arrive. The caller must be the signer of the
-// query.
+// AskQuery broadcasts a query and streams the replies as they arrive. The caller must be the signer of the query.
 func (s *service) AskQuery(
 	ctx context.Context, req *secgossipv1.AskQueryRequest, stream secgossipv1connect.AgentServiceAskQueryServerStream,
 ) error {

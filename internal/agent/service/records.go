@@ -42,8 +42,8 @@ func (h *Hub) publishMembers(seen time.Time, kind string, messages []*secgossipv
 	})
 }
 
-// PublishEpochEvent publishes that an epoch (a generation of the gossip key) was installed, became primary or was
-// removed.
+// PublishEpochEvent publishes that an epoch (a generation of the gossip key) was installed, became primary
+// or was removed.
 func (h *Hub) PublishEpochEvent(seen time.Time, e secgossip.EpochEvent) {
 	h.publishRecord(handler.Event{Kind: handler.KindEpoch}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),

@@ -92,7 +92,7 @@ func (s *service) ListRevocations(
 }
 
 // FetchTrust returns the revocations, issuer certificates and trust lists that clients need to verify agents.
-// It also returns the facts from which a client chooses among several agents.
+// It also returns the state of this agent, so that a client can choose among several agents.
 func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error) {
 	answer := &secgossipv1.FetchTrustResponse{
 		Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...),

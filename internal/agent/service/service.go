@@ -4,8 +4,8 @@
 // process that runs the handlers. Before a call arrives here, the authorization gate of package rpcauth has
 // checked the caller's certificate, token and grants (permissions).
 //
-// [Hub] distributes events to the streams of clients. [Answers] forwards the responses of handlers to the
-// node.
+// [Hub] distributes events to the streams of clients. [AnswerForwarder] forwards the responses of handlers to
+// the node.
 package service
 
 import (
@@ -80,8 +80,7 @@ func New(config Config) secgossipv1connect.AgentServiceHandler {
 	return &service{Config: config, changeStreams: slots.NewQuota[[32]byte](maxChangeStreams, maxChangeStreams/2)}
 }
 
-// toRPCError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected
-// errors.
+// toRPCError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected errors.
 func (s *service) toRPCError(err error) error {
 	code := connect.CodeInternal
 	switch {

@@ -13,9 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// maxEntries limits the keys and list items of a settings file. The maximum of 1,024 handlers with all their
-// settings needs 40,000. Each use of a YAML alias counts again, so that a small file cannot expand without
-// limit.
+// maxEntries limits the keys and list items of a settings file. The maximum of 1,024 handlers with all their settings
+// needs 40,000. Each use of a YAML alias counts again, so that a small file cannot expand without limit.
 const maxEntries = 50_000
 
 // decoder converts the YAML nodes of a settings file to Values, and collects all mistakes. Its time and
@@ -146,8 +145,8 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 // locationOf returns the file and line of a node.
 func (d *decoder) locationOf(node *yaml.Node) location { return location{d.path, node.Line} }
 
-// decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected content for
-// errors.
+// decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected
+// content for errors.
 func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (values Values) {
 	if isNull(node) {
 		return nil
@@ -259,8 +258,7 @@ func (d *decoder) decodeList(node *yaml.Node) (list Values) {
 	return list
 }
 
-// decodeTable decodes a map of strings. For tags it also accepts a list of NAME=VALUE, as on the command
-// line.
+// decodeTable decodes a map of strings. For tags it also accepts a list of NAME=VALUE, as on the command line.
 func (d *decoder) decodeTable(node *yaml.Node, key string) (table Values) {
 	if node.Kind == yaml.MappingNode {
 		for _, p := range d.mappingPairs(node, scalar.NormalizeNFC, 0) {

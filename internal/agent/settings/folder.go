@@ -15,8 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event with the same
-// name.
+// FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event with the same name.
 type FolderEntry struct {
 	Path       string
 	Mode       fs.FileMode
@@ -61,7 +60,7 @@ func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped [
 			continue
 		}
 		stem, _, _ := strings.Cut(name, ".")
-		reason, fix := file.findObstacle(stem)
+		reason, fix := file.findSkipReason(stem)
 		if reason == "" && len(specs) == maxFolderHandlers {
 			reason = fmt.Sprintf("the folder has more than %d programs", maxFolderHandlers)
 			fix = "name it in the settings"
@@ -85,9 +84,9 @@ func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped [
 // documentNamePattern matches the names of files such as README, which a folder of scripts often has.
 var documentNamePattern = pattern.New(`^([A-Z]+|Makefile)$`)
 
-// findObstacle returns why the file does not run, and the fix. The reason is empty if the file runs. stem is the name
-// of the file before its first dot.
-func (f FolderEntry) findObstacle(stem string) (reason, fix string) {
+// findSkipReason returns why the agent does not run the file, and the fix. The reason is empty if the file
+// runs. stem is the name of the file before its first dot.
+func (f FolderEntry) findSkipReason(stem string) (reason, fix string) {
 	isExecutable := f.Mode&0o111 != 0
 	switch {
 	case f.Mode&fs.ModeSymlink != 0:
@@ -123,8 +122,8 @@ func filtersForName(name string) []handler.Filter {
 	return []handler.Filter{{Kind: handler.KindUser, Name: name}, {Kind: handler.KindValue, Name: name}}
 }
 
-// referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name
-// in a folder with this name. Such a program runs only as the settings specify.
+// referencesProgram reports whether a handler, an action or a provider in the settings uses the program
+// folder/name. Such a program runs only as the settings specify.
 func (s Settings) referencesProgram(folder, name string) bool {
 	lines := slices.Collect(maps.Values(s.actions))
 	for _, item := range s.values.programItems() {

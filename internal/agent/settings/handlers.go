@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// handlerKeys returns the table of the settings in one entry of handlers. actions receives the names of its actions.
+// handlerKeys returns the settings table for one entry of the list `handlers`. The table stores the action
+// names in actions, and all other settings in spec.
 func handlerKeys(spec *handler.Spec, actions *[]string) []key {
 	own := &spec.Settings
 	return []key{

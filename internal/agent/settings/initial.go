@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
-// MarshalFor is like Marshal, but omits the values that the settings of the home have already. Lists are merged
+// MarshalFor is like Marshal, but omits values that are already in the settings of the home. Lists are merged
 // across files, so a repeated handler would run twice.
 func (c InitialConfig) MarshalFor(home homedir.Home) ([]byte, error) {
 	values, _ := NewFiles(home, nil).Read() // the agent reports mistakes in the files

@@ -12,7 +12,7 @@ type key struct {
 	name string // in files, and as a flag
 	field
 	applies applyTime
-	help    string // description of the flag; empty if the command agent has no own flag for the key
+	help    string // help text of the flag; empty if the key has no flag of its own
 }
 
 // applyTime is the earliest time at which a running agent applies a changed setting.
@@ -87,7 +87,7 @@ func listField[T any](pointer *[]T, split func(string) []string, parse func(stri
 	}}
 }
 
-// tableField returns a field for texts by name. A later item replaces an earlier item with the same name.
+// tableField returns a field for a map of strings. A later item replaces an earlier item with the same name.
 func tableField(pointer *map[string]string) field {
 	return field{Table, pointer, "", func(items Values, note noteFunc) {
 		*pointer = make(map[string]string)
@@ -125,7 +125,7 @@ func (v Values) split(split func(string) []string) (entries Values) {
 	return entries
 }
 
-// Flag describes a flag of the command agent.
+// Flag describes a flag of `secgossip agent`.
 type Flag struct {
 	Name, Help, Default string
 	Kind                Kind

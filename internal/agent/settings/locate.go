@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// lineFormat precedes each error about a line. StripValueFromError derives its pattern from it.
+// lineFormat is the prefix of each error about a line. StripValueFromError derives its pattern from it.
 const lineFormat = "line %v: "
 
 // location is a line of a settings file. The file is empty for a flag.

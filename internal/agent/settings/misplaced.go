@@ -13,8 +13,8 @@ var mistakenFolders = []string{
 	".", "config.d", "conf.d", "config", "configs", "handler", "handlers.d", "hooks", "scripts",
 }
 
-// listMisplacedFiles returns the programs and settings in the home that have no effect because of their folder. It
-// skips the programs that s names.
+// listMisplacedFiles returns the programs and settings in the home that have no effect because of their
+// folder. It skips the programs that the settings refer to.
 func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 	if f.home == "" {
 		return nil

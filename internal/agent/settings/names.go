@@ -63,7 +63,7 @@ func isCopyName(name string) bool {
 		})
 }
 
-// isConfig reports whether name is "config" without its extensions, ignoring case.
+// isConfig reports whether name, without its extensions, is "config". It ignores case.
 func isConfig(name string) bool {
 	name, _, _ = strings.Cut(scalar.NormalizeName(name), ".")
 	return name == "config"

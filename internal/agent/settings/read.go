@@ -31,9 +31,8 @@ const (
 	maxTotalSize = 4 << 20 // in bytes
 )
 
-// NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are
-// merged in name order. If paths is empty, it reads config.yaml and config.d of the home, which may be
-// missing.
+// NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are merged in
+// name order. If paths is empty, it reads config.yaml and config.d of the home, which may be missing.
 func NewFiles(at homedir.Home, paths []string) *Files {
 	if len(paths) == 0 {
 		return &Files{paths: []string{at.Config(), at.ConfigDir()}, home: at}
@@ -81,9 +80,9 @@ func (f *Files) Reread() (Values, error) {
 }
 
 func (f *Files) mergeUnlessEmptied(all []file) (Values, error) {
-	for _, one := range all {
-		if f.hadSettings[one.key] && onlyCommentsPattern().Match(one.content) {
-			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
+	for _, file := range all {
+		if f.hadSettings[file.key] && onlyCommentsPattern().Match(file.content) {
+			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", file.path)
 		}
 	}
 	return f.merge(all)
@@ -147,27 +146,27 @@ func filesIn(folder string) (files []string, err error) {
 // merge parses and merges all files. It reports the mistakes of several files in one error.
 func (f *Files) merge(all []file) (Values, error) {
 	var merged Values
-	said := make(map[string]bool)
+	hasSettings := make(map[string]bool)
 	var mistakes []string
 	hasSerfKey, firstFile := false, ""
-	for _, one := range all {
-		values, err := decodeFile(one.path, one.content)
+	for _, file := range all {
+		values, err := decodeFile(file.path, file.content)
 		if err != nil {
-			err = &locatedError{err, one.path + ": " + err.Error(), one.path}
+			err = &locatedError{err, file.path + ": " + err.Error(), file.path}
 			partial, isPartial := errors.AsType[*Mistakes](err)
 			if !isPartial {
 				return nil, err
 			}
-			hasSerfKey, firstFile = hasSerfKey || partial.hasSerfKey, cmp.Or(firstFile, one.path)
+			hasSerfKey, firstFile = hasSerfKey || partial.hasSerfKey, cmp.Or(firstFile, file.path)
 			if len(mistakes) < maxMistakes {
 				mistakes = append(mistakes, err.Error())
 			}
 		}
 		for i := range values {
-			values[i].file = one.path
+			values[i].file = file.path
 		}
 		merged = merged.Merge(values)
-		said[one.key] = !onlyCommentsPattern().Match(one.content)
+		hasSettings[file.key] = !onlyCommentsPattern().Match(file.content)
 	}
 	if len(mistakes) > 0 {
 		text := strings.Join(mistakes, "\n")
@@ -177,6 +176,6 @@ func (f *Files) merge(all []file) (Values, error) {
 		}
 		return merged, hinted
 	}
-	f.hadSettings = said
+	f.hadSettings = hasSettings
 	return merged, nil
 }

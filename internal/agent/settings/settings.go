@@ -50,7 +50,7 @@ type Settings struct {
 	LeaveOnTerminate, SkipLeaveOnInterrupt bool
 	Rejoin, Replay, SignedOnly             bool
 
-	handlerRights  handler.Settings // not part of HandlerDefaults, because a handler can give these rights up
+	handlerRights  handler.Settings // not in HandlerDefaults, because a handler can switch these off
 	actions        map[string]string
 	folderHandlers int    // number of entries at the end of Handlers that come from the folder
 	values         Values // source of the fields, for file names and line numbers in errors

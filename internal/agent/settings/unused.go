@@ -20,7 +20,7 @@ type UnusedFile struct {
 	// Filters match the events for which the file would add a handler.
 	Filters []handler.Filter
 
-	// MayBeIntended reports whether files like this one are usually no handlers, such as a library or a README.
+	// MayBeIntended reports whether the file is probably not meant as a handler, such as a library or a README.
 	MayBeIntended bool
 }
 

@@ -17,7 +17,7 @@ import (
 // replaces an earlier value, lists are appended, and tags and actions are replaced by name.
 type Values []Value
 
-// Value is a key with its items, or one item.
+// Value is a node in the tree of unparsed settings. It is either a key with its items, or a single item.
 type Value struct {
 	key   string // name of a setting, a tag or an action; empty for other items
 	text  string
@@ -26,7 +26,7 @@ type Value struct {
 	items Values   // a setting with a single value has one item
 }
 
-// Add returns v with further texts for a key, as a flag gives them.
+// Add returns v with the texts of a command-line flag appended under key.
 func (v Values) Add(key string, texts ...string) Values {
 	value := Value{key: key}
 	for _, text := range texts {
@@ -43,8 +43,8 @@ func (v Values) AddTags(tags map[string]string) Values {
 	return v
 }
 
-// Merge returns v followed by over. An unlock method in over replaces both methods in v, because at most one may be
-// set.
+// Merge returns v followed by over. An unlock method in over replaces both methods in v, because at most one
+// may be set.
 func (v Values) Merge(over Values) Values {
 	if over.Text("unlock-passphrase-file")+over.Text("unlock-identity-file") != "" {
 		v = v.Add("unlock-passphrase-file", "").Add("unlock-identity-file", "")

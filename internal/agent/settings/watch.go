@@ -25,7 +25,8 @@ type Inspection struct {
 	Mistakes      error    // the mistakes for which an agent would refuse to start
 	MisnamedFiles []UnusedFile
 
-	// MisplacedFiles are in the wrong folder. Unlike misnamed files, they do not prevent a reload.
+	// MisplacedFiles lists the files that are in the wrong folder. Unlike misnamed files, they do not prevent
+	// a reload.
 	MisplacedFiles []UnusedFile
 }
 
