@@ -1,5 +1,5 @@
-// Package home runs a cluster node inside your program. A program that only calls an agent needs package client
-// instead.
+// Package home runs a cluster node inside your program. A program that only calls an agent needs
+// package client instead.
 //
 // [Start] runs the node of a [Home], a folder with keys and certificates:
 //

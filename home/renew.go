@@ -60,8 +60,8 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	renewer.Run(ctx)
 }
 
-// contextUntilClosed returns a context that also ends when the node is closed. stop ends it and waits for its
-// goroutine.
+// contextUntilClosed returns a context that also ends when the node is closed. The function stop cancels the
+// context and waits for its goroutine.
 func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	var watching sync.WaitGroup

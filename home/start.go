@@ -80,11 +80,11 @@ func (n *RunningNode) joinSeeds(ctx context.Context, seeds []string, logger *slo
 	return nil
 }
 
-// Close stops the node, waits for its goroutines, erases its keys from memory and unlocks the home. An Observer must
-// not call Close.
+// Close stops the node, waits for its goroutines, erases its keys from memory and unlocks the home. An
+// Observer must not call Close.
 //
-// The members list the node as left, with the state away, and expect it back. So `event --wait` names it as missing
-// until it starts again. A program that will not start again soon calls Leave first.
+// The members list the node as left, with the state "away", and expect it to return. So `event --wait`
+// reports the node as missing until it starts again. If your program will not restart soon, call Leave first.
 func (n *RunningNode) Close() (err error) {
 	n.closeOnce.Do(func() {
 		if self, _ := n.Member(n.Name()); self.Status == secgossip.StatusAlive {

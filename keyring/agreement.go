@@ -50,9 +50,8 @@ func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 // Public returns the public key.
 func (k *AgreementKey) Public() [32]byte { return k.publicKey }
 
-// Agree returns the 32-byte X25519 shared secret with peer. The caller must wipe it. Agree returns
-// ErrDestroyed for a destroyed key. It also rejects a peer key of low order, because anyone could compute the
-// result.
+// Agree returns the 32-byte X25519 shared secret with peer. The caller must wipe it. Agree returns ErrDestroyed for a
+// destroyed key. It also rejects a peer key of low order, because anyone could compute the result.
 func (k *AgreementKey) Agree(peer [32]byte) ([]byte, error) {
 	shared := make([]byte, 32)
 	err := k.memory.useLockedBytes(func(raw []byte) (err error) {

@@ -11,9 +11,8 @@ import (
 // MaxArchive is the maximum size of the plaintext of an archive in bytes.
 const MaxArchive = 64 << 20
 
-// SealArchive encrypts up to MaxArchive bytes as a binary age file. Unlike Seal, it does not use locked
-// memory, so copies of the plaintext stay in the heap until the memory is reused. The errors are ErrSize and
-// ErrDestroyed.
+// SealArchive encrypts up to MaxArchive bytes as a binary age file. Unlike Seal, it does not use locked memory, so
+// copies of the plaintext stay in the heap until the memory is reused. The errors are ErrSize and ErrDestroyed.
 func (l *Locker) SealArchive(plaintext []byte) (sealed []byte, err error) {
 	if len(plaintext) < 1 || len(plaintext) > MaxArchive {
 		return nil, fmt.Errorf("sealing %d bytes: %w", len(plaintext), ErrSize)
@@ -36,8 +35,7 @@ func (l *Locker) SealArchive(plaintext []byte) (sealed []byte, err error) {
 	return out.Bytes(), nil
 }
 
-// OpenArchive decrypts the output of SealArchive. The caller must wipe the result. The errors are those of
-// Open.
+// OpenArchive decrypts the output of SealArchive. The caller must wipe the result. The errors are those of Open.
 func (l *Locker) OpenArchive(r io.Reader) ([]byte, error) {
 	const overhead = 1 << 20 // room for the header and 16 bytes per 64 KiB chunk
 	sealed, err := io.ReadAll(io.LimitReader(r, MaxArchive+overhead+1))

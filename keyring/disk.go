@@ -78,8 +78,7 @@ func openSecret(path string, check fileCheck) (_ *os.File, size int64, err error
 	return file, info.Size(), nil
 }
 
-// checkSecret is the default fileCheck. self is the user id of this process, or -1 on systems without Unix
-// users.
+// checkSecret is the default fileCheck. self is the user id of this process, or -1 on systems without Unix users.
 func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	switch {
 	case mode&fs.ModeSymlink != 0:
@@ -152,8 +151,7 @@ func readLocked(path string, check fileCheck) (lockedBuffer, error) {
 	return memory, nil
 }
 
-// temporarySuffix follows the name of a file in the name of its temporary file. Random characters follow the
-// suffix.
+// temporarySuffix follows the name of a file in the name of its temporary file. Random characters follow the suffix.
 const temporarySuffix = ".tmp-"
 
 // RemoveTemporary removes the temporary files that a killed process left while it wrote the keyring at path

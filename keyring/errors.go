@@ -46,8 +46,7 @@ var (
 	ErrPermissions = errors.New("unsafe file")
 	// ErrExists is returned if a file to create already exists. Secrets are never overwritten.
 	ErrExists = errors.New("already exists, and is never overwritten")
-	// ErrPassphrase is returned if a passphrase is too short or malformed, or its work factor is out of
-	// range.
+	// ErrPassphrase is returned if a passphrase is too short or malformed, or its work factor is out of range.
 	ErrPassphrase = errors.New("passphrase is not acceptable")
 )
 

@@ -18,10 +18,9 @@ const previousSuffix = ".prev"
 // it stores only the knock secret. It is safe for concurrent use in one process. Two processes must not write
 // the same file.
 //
-// Each of the two files changes only by the rename of a complete, synced file. So after a power failure each
-// holds a complete version, in whatever order the renames reached the disk. PATH.prev protects against a disk
-// that loses or corrupts data. It is written from known good bytes in memory, because PATH may have been
-// corrupted.
+// Each of the two files changes only by the rename of a complete, synced file. So after a power failure each holds a
+// complete version, in whatever order the renames reached the disk. PATH.prev protects against a disk that loses or
+// corrupts data. It is written from known good bytes in memory, because PATH may have been corrupted.
 //
 // If a new version omits a secret, PATH.prev gets the new version, too, so that a retired secret leaves both
 // files at once. Freed file system blocks may still hold the ciphertext of older versions.

@@ -19,7 +19,7 @@ import (
 // memory to the hard limit. If that is not enough for the number of secrets in buffers, it returns
 // ErrLockedMemory with the fix, because memguard would panic later.
 //
-// If the kernel or a filter of system calls refuses a protection as such, Harden applies the other protections. Its
+// If the kernel or a filter of system calls forbids a protection, Harden applies the other protections. Its
 // error then wraps errors.ErrUnsupported, and the caller may continue. Without mlock, secrets use ordinary memory.
 //
 // For buffers, count 1 for each key and each Locker, and MaxEpochs + 2 for a keyring. The 2 are the knock
@@ -45,7 +45,8 @@ func Harden(buffers int) error {
 	// A privileged process has no limit, and a container may forbid locking, so only an attempt is conclusive.
 	attempt := lockedMemoryNeeded(buffers)
 	if limit.Max >= uint64(attempt) {
-		// At a second call the secrets are locked already, and must not count twice.
+		// The limit is high enough, so test only whether locking works. Secrets may already be locked by now,
+		// and a full attempt would count them twice.
 		attempt = lockedMemoryNeeded(0)
 	}
 	switch err := tryLock(attempt); {
@@ -57,8 +58,8 @@ func Harden(buffers int) error {
 	return refused
 }
 
-// isLockingRefused reports whether an error of tryLock means that this host refuses mlock, whatever the limit is. The
-// kernel itself returns EPERM only for a limit of 0; see mlock(2).
+// isLockingRefused reports whether an error of tryLock means that this host forbids mlock regardless of the
+// limit. With a limit above 0, EPERM comes from a system call filter and not from the limit; see mlock(2).
 func isLockingRefused(err error) bool {
 	if errors.Is(err, unix.EPERM) {
 		var limit unix.Rlimit
@@ -67,7 +68,7 @@ func isLockingRefused(err error) bool {
 	return errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EACCES)
 }
 
-// forbiddenLockingError returns the ErrLockedMemory for a failure that the limit has not caused.
+// forbiddenLockingError returns an ErrLockedMemory for a host that forbids mlock regardless of the limit.
 func forbiddenLockingError(err error) error {
 	return problem.WithFix(
 		fmt.Errorf("%w: the limit allows it, and this host or container does not: %w", ErrLockedMemory, err),

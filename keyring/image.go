@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// The plaintext of a keyring file, its image, is deterministic CBOR (RFC 8949, section 4.2.1) with this
-// structure:
+// The plaintext of a keyring file, its image, is deterministic CBOR (RFC 8949, section 4.2.1) with this structure:
 //
 //	["secgossip keyring", 1,       file type, format version
 //	 h'…32 bytes…',                knock secret

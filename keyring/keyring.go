@@ -140,8 +140,7 @@ func (k *Keyring) setEpochsWith(e Epoch, others []Epoch) {
 	k.setState(next)
 }
 
-// Use makes epoch n the primary. The errors are ErrUnknownEpoch and
-// ErrDestroyed.
+// Use makes epoch n the primary. The errors are ErrUnknownEpoch and ErrDestroyed.
 func (k *Keyring) Use(n uint64) error {
 	k.change.Lock()
 	defer k.change.Unlock()

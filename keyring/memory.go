@@ -30,7 +30,7 @@ type lockedBuffer struct{ buffer secretMemory }
 //
 // If locking fails, memguard destroys all buffers of the process and panics. So newLocked first tests with a
 // few extra pages whether locking works, and returns an error if not. Harden checks at startup that the limit
-// is high enough. If the host refuses mlock as such, newLocked returns ordinary memory. Harden reports that.
+// is high enough. If the host forbids mlock, newLocked returns ordinary memory. Harden reports that.
 func newLocked(size int) (lockedBuffer, error) {
 	if size < 1 {
 		return lockedBuffer{}, fmt.Errorf("locking %d bytes: %w", size, ErrSize)

@@ -12,10 +12,9 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// An age file consists of a header with the wrapped file key, a 16-byte nonce, and the payload in chunks of
-// 64 KiB. The age library handles the header. This file handles the payload, because age's reader and writer
-// keep plaintext in buffers that cannot be wiped. A retired secret would otherwise stay in the memory of the
-// agent.
+// An age file consists of a header with the wrapped file key, a 16-byte nonce, and the payload in chunks of 64 KiB. The
+// age library handles the header. This file handles the payload, because age's reader and writer keep plaintext in
+// buffers that cannot be wiped. A retired secret would otherwise stay in the memory of the agent.
 //
 // A payload of one chunk needs little code (https://c2sp.org/age, "Payload"):
 //

@@ -55,9 +55,8 @@ func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 // Public returns the public key, an ed25519.PublicKey.
 func (k *SigningKey) Public() crypto.PublicKey { return slices.Clone(k.publicKey) }
 
-// Sign signs message, which must not be hashed. It ignores the reader, because Ed25519 needs no randomness.
-// opts must be nil or crypto.Hash(0); Ed25519ph and Ed25519ctx return an error. A destroyed key returns
-// ErrDestroyed.
+// Sign signs message, which must not be hashed. It ignores the reader, because Ed25519 needs no randomness. opts must
+// be nil or crypto.Hash(0); Ed25519ph and Ed25519ctx return an error. A destroyed key returns ErrDestroyed.
 func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
 	if opts != nil && opts != crypto.Hash(0) {
 		return nil, errors.New("signing: only plain Ed25519 is supported")
@@ -98,9 +97,8 @@ func parseSigningKey(text []byte) (*SigningKey, error) {
 	return newSigningKey(func(seed []byte) error { return decodePEM(seed, text, signingPrefix) })
 }
 
-// StoreSigningKey encrypts k with l and writes it to path, which must not exist. The plaintext is PKCS #8 in
-// PEM. The root key is stored in the same way, with a PassphraseLocker. The errors are those of
-// Locker.WriteFile.
+// StoreSigningKey encrypts k with l and writes it to path, which must not exist. The plaintext is PKCS #8 in PEM. The
+// root key is stored in the same way, with a PassphraseLocker. The errors are those of Locker.WriteFile.
 func StoreSigningKey(path string, l *Locker, k *SigningKey) error {
 	return storePEM(path, l, k.pem)
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// SetStatement replaces the statement of epoch n, because keepers sign further statements during the lifetime
-// of an epoch. The statement has at most MaxStatement bytes. The errors are ErrUnknownEpoch, ErrSize and
-// ErrDestroyed.
+// SetStatement replaces the statement of epoch n, because keepers sign further statements during the lifetime of an
+// epoch. The statement has at most MaxStatement bytes. The errors are ErrUnknownEpoch, ErrSize and ErrDestroyed.
 func (k *Keyring) SetStatement(n uint64, statement []byte) error {
 	k.change.Lock()
 	defer k.change.Unlock()

@@ -57,9 +57,8 @@ func OpenMachineLocker(path string) (*Locker, error) {
 	return loadLockerFile(path, checkSecret, machineLocker)
 }
 
-// OpenIdentityLocker reads a post-quantum ("age-keygen -pq") or X25519 ("age-keygen") age identity. The
-// Locker encrypts only to that identity, because age refuses to mix the two kinds. The errors are those of
-// OpenMachineLocker.
+// OpenIdentityLocker reads a post-quantum ("age-keygen -pq") or X25519 ("age-keygen") age identity. The Locker encrypts
+// only to that identity, because age refuses to mix the two kinds. The errors are those of OpenMachineLocker.
 func OpenIdentityLocker(path string) (*Locker, error) {
 	return loadLockerFile(path, checkSecret, identityLocker)
 }
@@ -129,8 +128,7 @@ func holdsIdentity(text []byte) bool {
 	return false
 }
 
-// machineLocker returns a Locker for the content of a file with one post-quantum age identity and optional
-// comments.
+// machineLocker returns a Locker for the content of a file with one post-quantum age identity and optional comments.
 func machineLocker(raw []byte) (l *Locker, err error) {
 	return lockerFromSingleIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) {
@@ -140,8 +138,7 @@ func machineLocker(raw []byte) (l *Locker, err error) {
 	})
 }
 
-// identityLocker returns a Locker for the content of a file with one age identity of either kind and optional
-// comments.
+// identityLocker returns a Locker for the content of a file with one age identity of either kind and optional comments.
 func identityLocker(raw []byte) (l *Locker, err error) {
 	return lockerFromSingleIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) && !bytes.HasPrefix(line, []byte(classicPrefix)) {

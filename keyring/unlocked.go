@@ -9,7 +9,7 @@ import (
 // secretMemory is a memguard.LockedBuffer or an unlockedMemory.
 type secretMemory interface {
 	Bytes() []byte // empty after Destroy
-	RLock()        // makes Destroy wait
+	RLock()        // delays Destroy until RUnlock
 	RUnlock()
 	Freeze()
 	Destroy()
@@ -34,8 +34,8 @@ func (m *unlockedMemory) Destroy() {
 	m.data = nil
 }
 
-// toMemguard returns the buffer for the exported API. If the memory is not locked, toMemguard wipes it and returns
-// ErrLockedMemory.
+// toMemguard returns the memory as a memguard buffer, the type that the exported API uses. If the memory is
+// not locked, toMemguard wipes it and returns ErrLockedMemory.
 func (b lockedBuffer) toMemguard() (*memguard.LockedBuffer, error) {
 	locked, ok := b.buffer.(*memguard.LockedBuffer)
 	if !ok {

@@ -59,13 +59,12 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 			return Identity{}, fmt.Errorf("certificate of %q %w", cert.Subject.CommonName, err)
 		}
 	}
-	// Revocation is checked last. So ErrRevoked implies a valid certificate, and the peer may learn the
-	// reason.
+	// Revocation is checked last. So ErrRevoked implies a valid certificate, and the peer may learn the reason.
 	switch err = t.CheckIssuance(t.chainIssuance(chain, id)); {
 	case id.Kind == KindNode && err == nil:
 		err = t.checkChainSigner(chain, id)
 	case id.Kind == KindClient && errors.Is(err, ErrNotListed):
-		err = nil // the signer of the token is checked instead, and the certificate is useless without a token
+		err = nil // a client also needs a token, and the trust lists are applied to that token
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)

@@ -9,10 +9,13 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// A signing key ends if a trust list invalidates it, if its keeper is revoked, or if its root key is replaced. A node
-// on the trust list stays a member anyway. The list names only the node's name and key, so this file decides whether
-// the time of issue and the role count. Otherwise an attacker who has an ended key and the key of one listed node
-// could undo the eviction of that node, or make it a keeper. Protocol 3.13.
+// A signing key has "ended" if a trust list has invalidated it, its keeper was revoked, or its root key was
+// replaced. A node on the trust list stays a member even if an ended key signed its identity.
+//
+// The list confirms only the node's name and key. This file decides whether to also trust the issue time and
+// the role in such an identity. Otherwise an attacker with an ended key and the key of a listed node could
+// forge both. A later issue time would undo the node's eviction, and a role would make the node a keeper.
+// Protocol 3.13.
 
 // nodeClaim holds the signed content of a node's certificate or credential.
 type nodeClaim struct {
@@ -44,8 +47,8 @@ func (t *Trust) chainClaim(chain []*x509.Certificate, id Identity) nodeClaim {
 	return claim
 }
 
-// checkNodeList is CheckList for a node. It also refuses a listed node that escapes its revocation only by a time of
-// issue that does not count.
+// checkNodeList is CheckList for a node. It also returns ErrNotListed for a listed node that is revoked
+// according to countedBegin, but not according to its own, possibly forged, NotBefore.
 func (t *Trust) checkNodeList(n nodeClaim) (isListed bool, err error) {
 	isListed, err = t.CheckList(KindNode, n.name, n.key, n.signer, n.mark)
 	if isListed && t.CheckRevoked(KindNode, n.name, n.key, t.countedBegin(n)) != nil &&
@@ -55,8 +58,9 @@ func (t *Trust) checkNodeList(n nodeClaim) (isListed bool, err error) {
 	return isListed, err
 }
 
-// isGenuine reports whether the signer of a claim has not ended, or this host had accepted the claim before that end.
-// A key that a trust list has invalidated was stolen, so an earlier acceptance proves nothing.
+// isGenuine reports whether an attacker cannot have forged a claim. That is the case if its signer has not
+// ended, or if this host accepted the claim before the signer ended. It is always false if a trust list has
+// invalidated the signer, because that key may have been stolen before the host accepted the claim.
 func (t *Trust) isGenuine(n nodeClaim) bool {
 	if t.isKeyInvalidated(n.signer) {
 		return false
@@ -64,12 +68,13 @@ func (t *Trust) isGenuine(n nodeClaim) bool {
 	return t.checkSignerTrusted(n.signer, n.issuer) == nil || t.hasAccepted(KindNode, n)
 }
 
-// countedBegin returns the NotBefore of a claim if it counts, and otherwise the begin of the cluster. Every
-// revocation of the node's name or key applies to that earliest time.
+// countedBegin returns the NotBefore to use in revocation checks. That is the claim's NotBefore if it can be trusted.
+// Otherwise it is the start of the cluster, so that every revocation of the node's name or key applies.
 func (t *Trust) countedBegin(n nodeClaim) time.Time {
 	earliest, isGenuine := t.rootsNow().list[0].cert().NotBefore, t.isGenuine(n)
-	// A revoked key returns only with a genuine identity from after the list. Before the list, an honest keeper may
-	// have renewed a time in the future that a stolen key had signed.
+	// A revoked node key becomes valid again only with a genuine identity that was signed under the current
+	// trust list. An older identity is not enough, because an honest keeper may have copied a forged
+	// NotBefore in a renewal.
 	isNew := isGenuine && n.mark == t.ListMark()
 	isKeyRevoked := !isNew && t.CheckRevoked(KindNode, "", n.key, earliest) != nil
 	if isKeyRevoked || !isGenuine && !t.precedesSignerEnd(n) {
@@ -78,7 +83,7 @@ func (t *Trust) countedBegin(n nodeClaim) time.Time {
 	return n.notBefore
 }
 
-// precedesSignerEnd reports whether the time of issue of a claim precedes each end of its signer.
+// precedesSignerEnd reports whether the claimed issue time is before the signer ended, in any of the three ways.
 func (t *Trust) precedesSignerEnd(n nodeClaim) bool {
 	issued, root := n.notBefore.Add(Backdate), n.signer[:]
 	if t.isKeyInvalidated(n.signer) && issued.After(t.MarkedSince()) {
@@ -86,8 +91,9 @@ func (t *Trust) precedesSignerEnd(n nodeClaim) bool {
 	}
 	if n.issuer != nil {
 		root = n.issuer.AuthorityKeyId
-		// The revocation of a keeper applies to all times before its end. A ban applies to all times, so its end is
-		// unknown, unless a trust list has ended the key.
+		// An eviction applies to all earlier issue times, so appliesAt shows whether the claim precedes the
+		// eviction. A ban applies to all times and does not show when the key ended. So the claim of a banned
+		// keeper fails, unless the check above has already compared it with the time of a trust list.
 		appliesAt := func(begin time.Time) bool {
 			return t.CheckRevoked(KindNode, Name(n.issuer.Subject.CommonName), nil, begin) != nil
 		}
@@ -100,9 +106,10 @@ func (t *Trust) precedesSignerEnd(n nodeClaim) bool {
 	return !known.isRootKeyReplaced(root) || !issued.After(known.list[known.findRoot(root)].retirement.NotAfter)
 }
 
-// IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the role needs a
-// genuine signature of the root key or of the node's own issuing key. The signature of another issuing key counts
-// only if the node has an issuing key that has not ended.
+// IsKeeper reports whether a verified credential belongs to a keeper. If there is a trust list, the keeper
+// role alone is not enough, because an attacker may have signed it. If a root key signed the credential, the
+// signature must predate any end of that key. The same holds for the node's own issuing key. With any issuing
+// key as the signer, it is also enough that [Trust.HasIssuingKey] is true for the node.
 func (t *Trust) IsKeeper(c *Credential) bool {
 	if c.Kind != KindNode || !c.HasRole(RoleKeeper) {
 		return false
@@ -118,7 +125,7 @@ func (t *Trust) IsKeeper(c *Credential) bool {
 	return isByOwnIssuer && t.isGenuine(claim) || t.HasIssuingKey(c.Name)
 }
 
-// HasIssuingKey reports whether the named keeper has an issuing key that has not ended.
+// HasIssuingKey reports whether the named keeper has an issuing key that is still trusted to sign new identities.
 func (t *Trust) HasIssuingKey(keeper Name) bool {
 	t.mu.RLock()
 	issuers := slices.Clone(t.issuers)
@@ -130,8 +137,8 @@ func (t *Trust) HasIssuingKey(keeper Name) bool {
 	})
 }
 
-// renewableContent returns the content that the renewal of a node may copy from its former credential. The result
-// lacks a time of issue and a role that do not count, because the new signature would make them count.
+// renewableContent returns the content that a renewal may copy from a node's former credential. It resets an issue time
+// or a role that an attacker may have forged, because the new signature would make that value trusted.
 func (a *Authority) renewableContent(former *Credential) Credential {
 	content, claim := *former, a.trust.credentialClaim(former)
 	if a.trust.ListMark() == (ListMark{}) || a.trust.isGenuine(claim) {

@@ -21,9 +21,8 @@ func (id Identity) String() string {
 	return subject{id.Cluster, id.Kind.String(), id.Name}.uri()
 }
 
-// IdentityOf returns the identity in the certificate of a node or client of the named cluster. It checks the
-// profile (ErrProfile, ErrForeign), but neither the signature nor the time. Trust the result only after
-// [Trust.VerifyChain].
+// IdentityOf returns the identity in the certificate of a node or client of the named cluster. It checks the profile
+// (ErrProfile, ErrForeign), but neither the signature nor the time. Trust the result only after [Trust.VerifyChain].
 func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 	certSubject, err := checkProfile(cert)
 	if err != nil {
@@ -49,8 +48,7 @@ func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 // PeerIdentity returns the identity of the peer after a completed handshake. The connection must use a
 // configuration from [Trust.ServerTLS] or [Trust.ClientTLS], which verifies the chain.
 func PeerIdentity(state tls.ConnectionState, cluster Name) (Identity, error) {
-	// Until the handshake is complete, the peer has not proven that it has the private key of its
-	// certificate.
+	// Until the handshake is complete, the peer has not proven that it has the private key of its certificate.
 	if !state.HandshakeComplete || len(state.PeerCertificates) == 0 {
 		return Identity{}, errors.New("the peer has not proven an identity")
 	}

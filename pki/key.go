@@ -7,8 +7,7 @@ import (
 	"fmt"
 )
 
-// checkSigningKey rejects an Ed25519 public key that is not 32 bytes long, is not canonical, or has small
-// order.
+// checkSigningKey rejects an Ed25519 public key that is not 32 bytes long, is not canonical, or has small order.
 //
 // Threat K11: anyone can forge signatures for a point of small order, and so impersonate a node with such a
 // key. Threat K15: a revoked key could be used again in a second encoding.

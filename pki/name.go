@@ -75,9 +75,8 @@ func ParseRole(s string) (Role, error) {
 	return RoleKeeper, nil
 }
 
-// checkRoles checks that the roles in a credential are within the limits, sorted and unique. It accepts
-// unknown roles, which allow nothing. Otherwise older members would reject a node with a new role during an
-// upgrade.
+// checkRoles checks that the roles in a credential are within the limits, sorted and unique. It accepts unknown roles,
+// which allow nothing. Otherwise older members would reject a node with a new role during an upgrade.
 func checkRoles(roles []Role) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("%d roles, the limit is %d", len(roles), maxRoles)

@@ -61,8 +61,7 @@ type extension struct {
 	pkix.Extension
 }
 
-// requiredExtensions returns the exact extensions that a certificate of s must have. No other extension is
-// allowed.
+// requiredExtensions returns the exact extensions that a certificate of s must have. No other extension is allowed.
 //
 //	                    root        issuer    node              client
 //	key usage           certSign    certSign  digitalSignature  digitalSignature  critical
@@ -255,8 +254,7 @@ func subjectOf(cert *x509.Certificate) (subject, error) {
 // oid returns the id of a certificate extension (RFC 5280, section 4.2.1).
 func oid(last int) asn1.ObjectIdentifier { return asn1.ObjectIdentifier{2, 5, 29, last} }
 
-// der returns the DER encoding of v. It panics on an error, because the fixed types in this file always
-// encode.
+// der returns the DER encoding of v. It panics on an error, because the fixed types in this file always encode.
 func der(v any) []byte {
 	out, err := asn1.Marshal(v)
 	if err != nil {

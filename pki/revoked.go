@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Issuance holds the facts of a verified certificate, credential or token that decide whether it is revoked.
+// Issuance holds the fields of a verified certificate, credential or token that a revocation check needs.
 type Issuance struct {
 	Kind      Kind
 	Name      Name
-	Key       ed25519.PublicKey // nil if the question is only about the name
+	Key       ed25519.PublicKey // nil checks only the name
 	NotBefore time.Time
 	Signer    [16]byte // id of the key that signed it; zero if unknown
 	Mark      ListMark // identifies the trust lists that the signer had
-	Token     Name     // name under which a keeper revokes this token alone; empty unless it is a token
+	Token     Name     // pseudo name for revoking this single token; empty unless it is a token
 
-	// The trust lists need more facts about a node. At most one of these fields is set.
+	// Further fields of a node, for the trust list check. At most one of the two is set.
 	credential *Credential
 	claim      *nodeClaim
 }
 
-// Issuance returns the facts of a verified credential for Trust.CheckIssuance.
+// Issuance returns the argument of Trust.CheckIssuance for a verified credential.
 func (c *Credential) Issuance() Issuance {
 	return Issuance{
 		Kind: c.Kind, Name: c.Name, Key: c.SigningKey,
@@ -31,7 +31,7 @@ func (c *Credential) Issuance() Issuance {
 	}
 }
 
-// chainIssuance returns the facts of a verified certificate chain without its root.
+// chainIssuance returns the Issuance of a verified certificate chain without its root.
 func (t *Trust) chainIssuance(chain []*x509.Certificate, id Identity) Issuance {
 	claim := t.chainClaim(chain, id)
 	i := Issuance{
@@ -43,11 +43,11 @@ func (t *Trust) chainIssuance(chain []*x509.Certificate, id Identity) Issuance {
 	return i
 }
 
-// CheckIssuance decides whether a verified identity is revoked now. It returns ErrRevoked after an eviction or a ban
-// of its name, key or token. Otherwise it returns ErrNotListed if a trust list has invalidated the identity.
+// CheckIssuance checks whether a verified identity is revoked now. It returns ErrRevoked after an eviction or a ban of
+// its name, key or token. Otherwise it returns ErrNotListed if a trust list has invalidated the identity.
 //
 // Call it at each use of an identity, because the result can change at any time. It verifies no signature. It
-// ignores the expiry, because a value outlives the client that set it.
+// ignores the expiry, because a cluster value stays valid after the client that set it has expired.
 func (t *Trust) CheckIssuance(i Issuance) error {
 	if err := t.CheckRevoked(i.Kind, i.Name, i.Key, i.NotBefore); err != nil {
 		return err

@@ -22,12 +22,11 @@ import (
 // A host that knows any root of the cluster can follow these certificates to the current root. A root key can
 // sign a successor only after it has replaced its own predecessor.
 
-// maxRoots is the maximum number of root keys in the history of a cluster. A root key normally lasts for
-// years.
+// maxRoots is the maximum number of root keys in the history of a cluster. A root key normally lasts for years.
 const maxRoots = 8
 
-// maxRootChainLength is the maximum number of certificates from the first root to the last. Each replacement adds
-// three.
+// maxRootChainLength is the maximum number of certificates from the first root to the last. Each
+// replacement adds three.
 const maxRootChainLength = 3 * maxRoots
 
 // root holds the certificates of one current or former root key of the cluster.
@@ -93,8 +92,7 @@ func (r roots) has(cert *x509.Certificate) bool {
 // newestRoot returns the most recent root.
 func (r roots) newestRoot() root { return r.list[len(r.list)-1] }
 
-// isReplacing reports whether a replacement is in progress, so that the old and the new root key are both
-// trusted.
+// isReplacing reports whether a replacement is in progress, so that the old and the new root key are both trusted.
 func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newestRoot().link != nil }
 
 // isFirstRootReplaced reports whether the first root key was replaced.
@@ -133,7 +131,7 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	case by > 0 && all[by-1].retirement == nil:
 		return r, false, fmt.Errorf("certificate of a root %w: its signer has not replaced the previous root key yet",
 			ErrProfile)
-	case by+1 < len(all) && !signedLater(cert, all[by+1].link):
+	case by+1 < len(all) && !isSignedLater(cert, all[by+1].link):
 		overtaken = true
 	case by+1 >= maxRoots:
 		return r, false, fmt.Errorf("a cluster can have at most %d successive root keys", maxRoots)
@@ -157,9 +155,9 @@ func signerOf(cert *x509.Certificate) []byte {
 	return cert.AuthorityKeyId
 }
 
-// signedLater reports whether one wins against other as the successor of a root. The later signature wins, so
-// that an operator can supersede a successor whose key was lost.
-func signedLater(candidate, other *x509.Certificate) bool {
+// isSignedLater reports whether candidate wins against other as the successor of a root. The later signature
+// wins, so that an operator can supersede a successor whose key was lost.
+func isSignedLater(candidate, other *x509.Certificate) bool {
 	if other == nil {
 		return true
 	}
@@ -332,8 +330,7 @@ func FirstContact(root []byte, presented []*x509.Certificate) (*Trust, error) {
 	return ParseBundle(EncodeCertificates(all))
 }
 
-// HasRoot reports whether the first certificate in the PEM text has the key of a trusted root of this
-// cluster.
+// HasRoot reports whether the first certificate in the PEM text has the key of a trusted root of this cluster.
 func (t *Trust) HasRoot(text []byte) bool {
 	certs, err := ParseCertificates(text)
 	known := t.rootsNow()
@@ -352,8 +349,7 @@ func (t *Trust) IsRootChanging() bool { return t.rootsNow().isReplacing() }
 // Bundle returns the content of bundle.pem for the current roots.
 func (t *Trust) Bundle() []byte { return EncodeCertificates(t.rootsNow().encodeBundle()) }
 
-// NewestRoot returns the key id and the expiry of the most recent root, even if its predecessor is still
-// trusted.
+// NewestRoot returns the key id and the expiry of the most recent root, even if its predecessor is still trusted.
 func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 	newest := t.rootsNow().newestRoot()
 	return newest.id(), newest.cert().NotAfter

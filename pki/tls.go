@@ -37,9 +37,8 @@ func (t *Trust) ServerTLS(own func() (*tls.Certificate, error), accept []Kind, n
 	return config
 }
 
-// ClientTLS returns the configuration for dialing the node wantNode, or any node of the cluster if wantNode
-// is empty. Each handshake calls own for this host's node or client certificate. Set NextProtos on the
-// result.
+// ClientTLS returns the configuration for dialing the node wantNode, or any node of the cluster if wantNode is empty.
+// Each handshake calls own for this host's node or client certificate. Set NextProtos on the result.
 func (t *Trust) ClientTLS(own func() (*tls.Certificate, error), wantNode Name, now func() time.Time) *tls.Config {
 	config := baseTLS()
 	own = t.Presented(own)

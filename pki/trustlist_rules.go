@@ -31,8 +31,8 @@ func (t *Trust) CheckList(
 	return false, nil
 }
 
-// CheckListed is CheckList for a verified credential. It also refuses a revoked node to which an ended key has given a
-// later time of issue.
+// CheckListed returns ErrNotListed if a trust list has invalidated a verified credential. It also returns
+// that error if a revoked node evades its revocation with an issue time that a stolen key may have forged.
 func (t *Trust) CheckListed(c *Credential) error {
 	_, err := t.checkCredentialList(c)
 	return err
@@ -71,7 +71,7 @@ func (t *Trust) IsMarked(c *Credential) bool {
 // list, the credential must have been signed under that list. Before the keeper had the list, it may have obeyed a
 // client that an attacker issued with a stolen keeper key.
 func (t *Trust) CountsEviction(keeper *Credential) bool {
-	// The result selects the revocations in force, so it must not depend on them, as CheckListed does.
+	// Do not use CheckListed, which reads the revocations. This result decides which revocations are valid.
 	_, err := t.CheckList(keeper.Kind, keeper.Name, keeper.SigningKey, keeper.signer, keeper.trustListMark())
 	return err == nil && t.IsMarked(keeper) && !t.isKeyInvalidated(keeper.signer)
 }

@@ -64,9 +64,9 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 	return set
 }
 
-// AddTrustList verifies a trust list and stores it if no other list replaces it. The source of the list does not
-// matter, because a root key has signed it. Errors wrap ErrProfile, ErrUnknownSigner, ErrRootReplaced or
-// cose.ErrSignature.
+// AddTrustList verifies a trust list and stores it if no other list replaces it. The source of the list
+// does not matter, because a root key has signed it. Errors wrap ErrProfile, ErrUnknownSigner,
+// ErrRootReplaced or cose.ErrSignature.
 func (t *Trust) AddTrustList(raw []byte) (added bool, err error) { return t.addTrustList(raw, false) }
 
 // RestoreTrustList is AddTrustList for a list that this host has stored in an earlier run. Such a list stays in force

@@ -24,8 +24,8 @@ type Principal struct {
 	certificate *x509.Certificate
 }
 
-// Recheck returns an error if the caller has expired or was revoked since the Gate admitted it. A procedure that
-// outlasts the check of the Gate, such as a stream, calls it before each step. Recheck verifies no signature.
+// Recheck returns an error if the caller has expired or was revoked since the Gate admitted it. A
+// long-running procedure, such as a stream, calls Recheck before each step. Recheck verifies no signature.
 func (p *Principal) Recheck() error {
 	if p.gate == nil {
 		return errNoGate
@@ -36,7 +36,7 @@ func (p *Principal) Recheck() error {
 // recheckAt implements Recheck. The signer's expiry needs no check, because a certificate never outlives its signer.
 func (p *Principal) recheckAt(now time.Time) error {
 	trust := p.gate.config.Verifier.trust
-	// The certificate can be older than the token, so an eviction may cover the certificate alone.
+	// Check the certificate separately. It can be older than the token, so an eviction may apply only to it.
 	ofCertificate := TokenIssuance(p.Name, p.Key, p.Token.ID, p.Token.signer, p.certificate.NotBefore)
 	ofCertificate.Token = ""
 	return cmp.Or(
@@ -64,8 +64,7 @@ var (
 // returns the name in the certificate, for the audit record. With pki.ErrSignerRevoked it also returns the
 // principal (see Rule.Anyone).
 //
-// Threat K07: both checks run before any refusal, so that the response time does not reveal which check
-// failed.
+// Threat K07: both checks run before any refusal, so that the response time does not reveal which check failed.
 func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Name, error) {
 	raw, headerErr := bearerToken(r.Header)
 	var key [sha256.Size]byte
@@ -106,8 +105,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	return principal, caller.Name, tokenErr
 }
 
-// bearerToken returns the token in the header "Authorization: Bearer sgt_...". The header must occur exactly
-// once.
+// bearerToken returns the token in the header "Authorization: Bearer sgt_...". The header must occur exactly once.
 func bearerToken(header http.Header) ([]byte, error) {
 	values := header.Values("Authorization")
 	if len(values) != 1 {

@@ -16,11 +16,9 @@ const callerCacheLife = time.Second
 // maxCachedCallers is the number of callers in one generation of the cache. An entry has about 1 KiB.
 const maxCachedCallers = 128
 
-// callerCache stores recently authenticated callers, keyed by the digest of their certificates and token.
-//
-// An entry helps only a caller that has just proven its key in TLS. It replaces only the signature checks;
-// Principal.Recheck repeats the other checks. The replacement of a root key takes effect up to
-// callerCacheLife late.
+// callerCache stores recently authenticated callers, keyed by the digest of their certificates and token. The caller
+// must still prove its key in TLS. A hit skips only the signature checks; Principal.Recheck repeats the other checks.
+// The replacement of a root key therefore takes effect with a delay of up to callerCacheLife.
 type callerCache struct {
 	mu      sync.Mutex
 	entries slots.GenerationalCache[[sha256.Size]byte, cachedCaller]

@@ -188,12 +188,12 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 	return body, eventKind.checkRequestBody(body)
 }
 
-// SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants and the
-// token.
+// SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants
+// and the token.
 //
-// If the payload is longer than MaxEventPayload, it is not in the result, and the caller passes it separately. A
-// shorter payload is always in the result: in the signed event, or after it if a long token leaves no room. See
-// SplitEvent.
+// If the payload is longer than MaxEventPayload, it is not in the result, and the caller passes it
+// separately. A shorter payload is always in the result: in the signed event, or after it if a long token
+// leaves no room. See SplitEvent.
 func SignEvent(key crypto.Signer, rawToken []byte, req EventRequest, now time.Time) ([]byte, error) {
 	body, err := req.eventBodyOf(rawToken, now)
 	if err != nil {
@@ -254,8 +254,7 @@ func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	return e, nil
 }
 
-// EventIssued returns the time at which an event was signed, by the client's clock. It does not verify the
-// event.
+// EventIssued returns the time at which an event was signed, by the client's clock. It does not verify the event.
 func EventIssued(raw []byte) (time.Time, error) {
 	var body eventBody
 	raw, _ = SplitEvent(raw)

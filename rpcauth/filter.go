@@ -32,8 +32,7 @@ type TagFilter struct {
 	Expr string `cbor:"2,keyasint,omitempty"`
 }
 
-// ParseTagFilter parses a flag value of the form TAG=EXPR. It returns an error if nodes would reject the
-// filter.
+// ParseTagFilter parses a flag value of the form TAG=EXPR. It returns an error if nodes would reject the filter.
 func ParseTagFilter(text string) (TagFilter, error) {
 	tag, expr, found := strings.Cut(text, "=")
 	if !found {

@@ -111,8 +111,7 @@ func (g *Gate) decide(r *http.Request) decision {
 	refuse := func(verdict Verdict, message string, reason error) {
 		d.record.Verdict, d.message, d.record.Reason = verdict, message, reason.Error()
 	}
-	// A path with escapes never matches a procedure, because the gate and the next handler could decode it
-	// differently.
+	// A path with escapes never matches a procedure, because the gate and the next handler could decode it differently.
 	rule, exists := g.config.Rules[r.URL.Path]
 	exists = exists && r.URL.RawPath == ""
 	if exists {
@@ -163,8 +162,7 @@ var (
 	errNoProcedure     = errors.New("no such procedure")
 )
 
-// grantsOfVerbs converts verbs to grants for an error message. A verb that takes a glob gets the placeholder
-// GLOB.
+// grantsOfVerbs converts verbs to grants for an error message. A verb that takes a glob gets the placeholder GLOB.
 func grantsOfVerbs(verbs []Verb) []Grant {
 	var out []Grant
 	for _, verb := range verbs {

@@ -29,9 +29,9 @@ const (
 	Admin       Verb = "admin"        // all other verbs
 )
 
-// MaxGrants limits the number of grants in a token. It is enough for every verb, and a person can still review the
-// token. maxGrantSize limits one grant, in bytes. It fits the longest verb plus a glob as long as the longest event
-// name.
+// MaxGrants limits the number of grants in a token. It is enough for every verb, and a person can still review
+// the token. maxGrantSize limits one grant, in bytes. It fits the longest verb plus a glob as long as the
+// longest event name.
 const (
 	MaxGrants    = 64
 	maxGrantSize = 80
@@ -71,8 +71,8 @@ func ParseGrant(text string) (Grant, error) {
 	return "", fmt.Errorf("unknown grant %q; the grants are %s", text, grantList())
 }
 
-// ParseGrants parses a list of grants and returns them in the canonical order for signing: sorted and without
-// duplicates.
+// ParseGrants parses a list of grants and returns them in the canonical order for signing: sorted
+// and without duplicates.
 func ParseGrants[T ~string](texts []T) ([]Grant, error) {
 	grants := make([]Grant, 0, len(texts))
 	for _, text := range texts {
@@ -133,8 +133,7 @@ func (g Grant) Verb() Verb {
 	return ""
 }
 
-// Allows reports whether g covers need. If need contains a glob, g must match every name that the glob
-// matches.
+// Allows reports whether g covers need. If need contains a glob, g must match every name that the glob matches.
 func (g Grant) Allows(need Grant) bool {
 	verb := need.Verb()
 	switch {

@@ -45,9 +45,8 @@ const MaxHosts = 1000
 // InvitationLife is the default time until an invitation expires.
 const InvitationLife = 10 * time.Minute
 
-// MayReplace reports whether the invited host may replace an absent member of the same name. The inviting
-// client needs NodeEvict. Threat N21: a long-lived or shared invitation leaks more easily, so it can only add
-// hosts.
+// MayReplace reports whether the invited host may replace an absent member of the same name. The inviting client needs
+// NodeEvict. Threat N21: a long-lived or shared invitation leaks more easily, so it can only add hosts.
 func (i *Invitation) MayReplace(now time.Time) bool {
 	lasts := i.Hosts > 0 || i.Ends.After(now.Add(InvitationLife+pki.Tolerance))
 	return !lasts && i.Token.Require(Grant(NodeEvict)) == nil
@@ -56,8 +55,7 @@ func (i *Invitation) MayReplace(now time.Time) bool {
 // Fits reports whether name matches the glob of an invitation for several hosts.
 func (i *Invitation) Fits(name pki.Name) bool { return globCovers(i.Names, string(name)) }
 
-// InvitationName returns the pseudo client name under which a keeper revokes the invitation with this host
-// key.
+// InvitationName returns the pseudo client name under which a keeper revokes the invitation with this host key.
 func InvitationName(host ed25519.PublicKey) pki.Name {
 	digest := sha256.Sum256(host)
 	return pki.Name(invitationPrefix + hex.EncodeToString(digest[:6]))

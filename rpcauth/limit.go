@@ -16,8 +16,7 @@ const (
 	sourceRate  = 1 // failures per second from one source
 	sourceBurst = 10
 
-	// All sources together get at most 1,200 failures in any minute: a burst of 20, and 1,180 after the
-	// burst.
+	// All sources together get at most 1,200 failures in any minute: a burst of 20, and 1,180 after the burst.
 	totalBurst = 20
 	totalRate  = (1200.0 - totalBurst) / 60
 

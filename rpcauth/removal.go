@@ -79,10 +79,10 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	switch {
 	case issued.After(now.Add(pki.Tolerance)):
 		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano),
-			compareClocks(ErrNotYetValid, issued, now))
+			addClockHint(ErrNotYetValid, issued, now))
 	case !now.Before(issued.Add(RemovalLife)):
 		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano),
-			compareClocks(ErrExpired, issued, now))
+			addClockHint(ErrExpired, issued, now))
 	}
 	if err := token.Require(Grant(NodeLeave)); err != nil {
 		return nil, err
@@ -93,8 +93,7 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	}, nil
 }
 
-// RemovalTime returns the time at which a removal was signed, by the client's clock. It does not verify the
-// removal.
+// RemovalTime returns the time at which a removal was signed, by the client's clock. It does not verify the removal.
 func RemovalTime(raw []byte) (time.Time, error) {
 	_, body, err := parseRemoval(raw)
 	if err != nil {

@@ -173,18 +173,18 @@ func (k *requestKind) checkTimes(b *requestBody, now time.Time) error {
 	issued := fromMillis(b.IssuedAt)
 	if issued.After(now.Add(pki.Tolerance)) {
 		return fmt.Errorf("%s %q: issued at %s: %w", k.noun, b.Name, issued.Format(time.RFC3339Nano),
-			compareClocks(ErrNotYetValid, issued, now))
+			addClockHint(ErrNotYetValid, issued, now))
 	}
 	if expires := fromMillis(b.ExpiresAt); !now.Before(expires) {
 		return fmt.Errorf("%s %q: ended at %s: %w", k.noun, b.Name, expires.Format(time.RFC3339Nano),
-			compareClocks(ErrExpired, issued, now))
+			addClockHint(ErrExpired, issued, now))
 	}
 	return nil
 }
 
-// compareClocks adds the likely cause to the error for a request that is not valid now. Clients send a request as
-// soon as they have signed it, so one of the clocks is usually wrong.
-func compareClocks(err error, issued, now time.Time) error {
+// addClockHint adds the likely cause to the error for a request that is not valid now. Clients send a request
+// as soon as they have signed it, so one of the clocks is usually wrong.
+func addClockHint(err error, issued, now time.Time) error {
 	direction := "behind"
 	if issued.After(now) {
 		direction = "ahead of"

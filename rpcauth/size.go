@@ -50,8 +50,8 @@ func signedSize(body any) int {
 	return signatureOverhead - 1 + maxCBORHeaderSize + len(encoded)
 }
 
-// CheckTokenSize returns an error if the token of a client with these grants would be too long to be issued, or too
-// long to travel with the events and queries that the grants allow.
+// CheckTokenSize returns an error if a token with these grants would be too long. The token must be within
+// the size limit, and must fit into a packet with the events and queries that it allows.
 func CheckTokenSize(client pki.Name, grants []Grant) error {
 	size := signedSize(claims{
 		Subject: string(client), ExpiresAt: math.MaxUint32,

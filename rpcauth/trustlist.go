@@ -34,8 +34,9 @@ func TokenMark(id [16]byte) pki.ListMark {
 	return mark
 }
 
-// CheckTrustListMark returns the errors of CheckRevoked, and ErrUnknownList if the token has the mark of a list that
-// trust lacks. A keeper signs nothing for such a client, because its signature would not count.
+// CheckTrustListMark is like CheckRevoked. It also returns ErrUnknownList if the token was issued under a
+// trust list that this host lacks. A keeper must then sign nothing for the client, because hosts with that
+// list would reject the signature.
 func (t *Token) CheckTrustListMark(trust *pki.Trust) error {
 	if err := t.CheckRevoked(trust); err != nil {
 		return err

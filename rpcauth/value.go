@@ -25,7 +25,7 @@ type ValueRequest struct {
 	Unset   bool   // remove the value
 	LTime   uint64 // see LamportTime; zero for the present time
 	Above   uint64 // number of the value to replace, if it is known
-	Number  uint64 // if above 1, the exact number of the value, which may be in the past; LTime and Above are ignored
+	Number  uint64 // if above 1, sets this exact number, even an old one, instead of using LTime and Above
 }
 
 // ValueChange is a verified ValueRequest.

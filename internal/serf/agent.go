@@ -30,8 +30,7 @@ type Agent struct {
 // New returns an Agent that makes its calls through client.
 func New(client *client.Client) Agent { return Agent{client, callTimeout} }
 
-// WithTimeout returns a copy of a with a different timeout for calls other than streams. The default is one
-// minute.
+// WithTimeout returns a copy of a with a different timeout for calls other than streams. The default is one minute.
 func (a Agent) WithTimeout(limit time.Duration) Agent { return Agent{a.client, limit} }
 
 // callTimeout is the default timeout of a call. It is long, because Serf's clients have no timeout.

@@ -71,8 +71,7 @@ next:
 	return chosen, nil
 }
 
-// compileAnchored anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes
-// "^a|b$".
+// compileAnchored anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes "^a|b$".
 func compileAnchored(expression string) (*regexp.Regexp, error) {
 	compiled, err := regexp.Compile("^" + expression + "$")
 	if err != nil {

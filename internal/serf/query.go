@@ -38,8 +38,7 @@ type QueryRecord struct {
 // pingQuery is the name of Serf's built-in query that every host acknowledges.
 const pingQuery = "_serf_ping"
 
-// Query sends a query. It calls began when the agent has accepted the query, and onRecord for each ack and
-// response.
+// Query sends a query. It calls began when the agent has accepted the query, and onRecord for each ack and response.
 func (a Agent) Query(ctx context.Context, q Query, began func(), onRecord func(QueryRecord)) error {
 	if len(q.Payload) > rpcauth.MaxQueryPayload {
 		return fmt.Errorf("query exceeds limit of %d bytes", rpcauth.MaxQueryPayload)

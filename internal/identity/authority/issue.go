@@ -28,8 +28,8 @@ type Identity struct {
 type Order interface {
 	signIdentity(by *pki.Authority, now time.Time) (Identity, error)
 
-	// checkBasis returns an error if the inviter or the former identity is revoked, or a trust list has invalidated
-	// it.
+	// checkBasis checks the identities on which the order relies: the inviter and the former identity. It
+	// returns an error if either is revoked or invalidated by a trust list.
 	checkBasis(trust *pki.Trust) error
 }
 

@@ -30,16 +30,15 @@ func (n Node) checkBasis(trust *pki.Trust) error {
 	return errors.Join(checkToken(trust, n.Inviter), checkNode(trust, n.FormerCredential))
 }
 
-// NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore stay the
-// same.
+// NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore
+// stay the same.
 type NodeRenewal struct{ FormerCredential *pki.Credential }
 
 func (r NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	return nodeIdentity(by.RenewNode(r.FormerCredential, now))
 }
 
-// checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
-// signed.
+// checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has signed.
 func (r NodeRenewal) checkBasis(trust *pki.Trust) error {
 	if err := trust.CheckIssuance(r.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
 		return fmt.Errorf("node %q was %w", r.FormerCredential.Name, err)
@@ -64,9 +63,9 @@ func (c Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error)
 
 func (c Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, c.Inviter) }
 
-// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay the
-// same. A token that expires before its certificate is never extended. It is only signed again if its signer was
-// revoked.
+// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore
+// stay the same. A token that expires before its certificate is never extended. It is only signed again if its
+// signer was revoked.
 type ClientRenewal struct {
 	Certificate *x509.Certificate
 	Token       *rpcauth.Token
@@ -74,7 +73,8 @@ type ClientRenewal struct {
 
 func (r ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	renew, life := by.RenewClient, pki.TermOf(r.Certificate).Life
-	// Hosts check only the signer of the token, so a key that has ended may have signed the certificate.
+	// If the certificate's signer is no longer trusted, an attacker may have chosen the certificate's
+	// lifetime. So the new token must not last longer than the old token.
 	if by.Trust().SignerRevoked([16]byte(r.Certificate.AuthorityKeyId)) {
 		life = min(life, r.Token.NotAfter.Sub(r.Token.NotBefore))
 	}

@@ -20,8 +20,8 @@ const (
 	maskLabel    = "secgossip/1 knock mask"
 )
 
-// channelBindingOf returns the TLS channel binding of a connection. A signature that covers it is valid only on that
-// connection.
+// channelBindingOf returns the TLS channel binding of a connection. A signature that covers it is valid only
+// on that connection.
 func channelBindingOf(conn Conn) ([32]byte, error) {
 	state := conn.ConnectionState()
 	out, err := state.ExportKeyingMaterial(channelLabel, nil, 32)

@@ -354,8 +354,8 @@ func clientRefusalError(a *Answer) error {
 	}
 }
 
-// refusalError returns the error and the hint for a keeper's refusal. isShared is true for an invitation for several
-// hosts.
+// refusalError returns the error and the hint for a keeper's refusal. isShared is true if the invitation is
+// for several hosts.
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case NameMismatch:

@@ -41,8 +41,7 @@ const (
 	// SecretSize is the size of the secret of an invitation in bytes.
 	SecretSize = 16
 
-	// MaxAddresses is the maximum number of keeper addresses in an invitation. Each address makes the line
-	// longer.
+	// MaxAddresses is the maximum number of keeper addresses in an invitation. Each address makes the line longer.
 	MaxAddresses = 4
 
 	prefix        = "sgi_"
@@ -63,8 +62,7 @@ const (
 // ErrInvitation is returned if a text is not a complete and valid invitation.
 var ErrInvitation = errors.New("not a valid invitation")
 
-// Invitation is the content of an invitation line. Anyone who has the line can use it, so it must be kept
-// secret.
+// Invitation is the content of an invitation line. Anyone who has the line can use it, so it must be kept secret.
 type Invitation struct {
 	Root      cose.KeyID // id of the cluster's root key
 	Secret    [SecretSize]byte

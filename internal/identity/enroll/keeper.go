@@ -9,13 +9,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// errChannel is returned if a request was signed for another connection.
-var errChannel = errors.New("request: made for another connection")
+// errWrongConnection is returned if a request was signed for another connection.
+var errWrongConnection = errors.New("request: made for another connection")
 
-// Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. trust has the root
-// certificate and the trust lists for the host. issue must verify the signatures of the request and return the
-// answer. knock returns the cluster's knock secret, the key of connection preambles, which Serve sends to an enrolled
-// node and then wipes.
+// Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. The host receives
+// the root certificate and the trust lists from trust.
+//
+// The function issue must verify the signatures of the request and return the answer. The function knock
+// returns the cluster's knock secret, the key of connection preambles. Serve sends that secret to an enrolled
+// node and then wipes it.
 func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*Request) (*Answer, error),
 	knock func() ([]byte, error),
 ) error {
@@ -40,7 +42,7 @@ func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*R
 		return err
 	}
 	if request.Channel != channel {
-		return errChannel
+		return errWrongConnection
 	}
 	answer, err := issue(request)
 	if err != nil {
@@ -62,12 +64,12 @@ func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*R
 	if answer.Refusal != Granted {
 		return writeMessage(conn, reply)
 	}
-	// One write puts the end of the answer and the begin of the lists into one TLS record. So an attacker who cuts
-	// the connection there cannot hide the lists from the host.
+	// A single write puts the end of the answer and the start of the trust lists into the same TLS record. So
+	// an attacker cannot hide the lists by cutting the connection after the answer.
 	message := appendMessage(nil, reply)
 	written, err := conn.Write(appendTrustLists(message, trust.TrustLists()))
 	if written >= len(message) {
-		return nil // an earlier release does not read the lists, and a later release repeats its request
+		return nil // old releases close before the lists; newer releases retry if the lists are incomplete
 	}
 	return err
 }

@@ -89,8 +89,7 @@ func ParseRequest(raw []byte) (*Request, error) {
 	return &Request{body.Channel, body.SigningKey, body.Agreement, body.Name, inner, outer, raw}, nil
 }
 
-// Verify returns an error unless both the key of the invitation and the requested signing key signed the
-// request.
+// Verify returns an error unless both the key of the invitation and the requested signing key signed the request.
 func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	context := cose.Context(requestLabel, cluster)
 	if err := r.innerMessage.Verify(v.HostKey, context); err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// After a theft, the keeper's trust lists follow its answer, so that a new host never obeys an identity that a list
-// has ended. The answer cannot hold them, because it is too small and earlier releases refuse unknown keys. Those
-// releases close the connection after the answer. Protocol 12.2.
+// If the cluster has trust lists, the keeper sends them after its answer. A new host then never accepts an identity
+// that a list has invalidated. The lists are not part of the answer, because its size is limited and earlier releases
+// reject unknown fields. Those releases close the connection after the answer. Protocol 12.2.
 
-// appendTrustLists appends each list as messages of at most maxMessage bytes, followed by an empty message. A further
-// empty message follows the last list. Without lists it appends nothing.
+// appendTrustLists splits each list into messages of at most maxMessage bytes, and appends them. An empty
+// message ends each list, and a second empty message ends the sequence. Without lists it appends nothing.
 func appendTrustLists(to []byte, lists [][]byte) []byte {
 	if len(lists) == 0 {
 		return to
@@ -39,7 +39,7 @@ func readTrustLists(from io.Reader) (lists [][]byte, err error) {
 	for {
 		part, err := readMessage(from)
 		switch {
-		case err == io.EOF && lists == nil && list == nil: // readMessage wraps an EOF inside a message
+		case err == io.EOF && lists == nil && list == nil: // the keeper sent no lists; EOF inside a message is wrapped
 			return nil, nil
 		case err != nil:
 			return nil, fmt.Errorf("trust lists: %w", err)

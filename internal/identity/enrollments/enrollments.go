@@ -46,8 +46,7 @@ func (e *Enrollment) EnrolledAt() time.Time {
 	return time.Unix(e.FirstBegin, 0).UTC().Add(pki.Backdate)
 }
 
-// IssuedBefore returns the first second after the latest issue time of the identity's certificates and
-// tokens.
+// IssuedBefore returns the first second after the latest issue time of the identity's certificates and tokens.
 func (e *Enrollment) IssuedBefore() time.Time {
 	return time.Unix(e.Begin, 0).UTC().Add(pki.Backdate + time.Second)
 }
@@ -154,7 +153,7 @@ func (l List) FindByName(kind pki.Kind, name pki.Name) List {
 	})
 }
 
-// Holder returns the usable client that has this name, or nil.
+// Holder returns the client that has this name and is still usable (see IsUsable), or nil.
 func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment {
 	for _, enrollment := range l.FindByName(pki.KindClient, name) {
 		if enrollment.IsUsable(trust, now) {
@@ -181,10 +180,9 @@ func (e *Enrollment) NameTakenReason() string {
 	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.EnrolledAt().Format("2006-01-02 15:04 UTC"))
 }
 
-// InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client by its
-// name and all its keys. It matches the other inviters only by key, because their names may have been reused. The
-// second argument is the key of a trusted identity. InvitedBy omits that identity and does not follow its
-// invitations.
+// InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client by its name
+// and all its keys. It matches the other inviters only by key, because their names may have been reused. The second
+// argument is the key of a trusted identity. InvitedBy omits that identity and does not follow its invitations.
 func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	by := make(map[string]bool)
 	var keys [][32]byte
@@ -215,8 +213,7 @@ func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	return all
 }
 
-// MaxSize is the maximum size of an encoded list in bytes. It holds about 8,000 identities with typical
-// names.
+// MaxSize is the maximum size of an encoded list in bytes. It holds about 8,000 identities with typical names.
 const MaxSize = 1 << 20
 
 // Encode returns the enrollments in CBOR, each with a 2-byte length prefix. If they exceed MaxSize, it omits

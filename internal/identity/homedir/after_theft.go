@@ -16,7 +16,7 @@ import (
 // file use the root key to create a new client and a new keeper. The pki.Trust of the root authority must
 // already contain the new list. The caller must hold LockRoot. The agent may be running.
 
-// innerDraft is the folder for files that are not complete yet. Backups skip names that contain ".tmp-".
+// innerDraft is the folder inside a home where new files are prepared. Backups skip names with ".tmp-".
 const innerDraft = "identity.tmp-draft"
 
 // ReplaceClient creates a new client in this home, with the name and grants of the client that Init creates.
@@ -134,8 +134,7 @@ func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) e
 			{Name: fileNodeCert, Content: node.Certificate}, {Name: fileNodeCred, Content: node.Credential},
 		}, errors.Join(certErr, keyErr)
 	})
-	// Also update the state directory, because the agent prefers the identity there unless it expires
-	// earlier.
+	// Also update the state directory, because the agent prefers the identity there unless it expires earlier.
 	if err == nil && dir != h.DefaultStateDir() && homeFileExists(dir.statePath(fileNodeCred)) {
 		return h.StoreRenewal(dir, node, now)
 	}

@@ -125,7 +125,8 @@ func LocalNodeName(c *Client) string {
 	return certs[0].Subject.CommonName
 }
 
-// writeAgentAddress writes the agents of a new client, and the expected node names. address is a list for ParseAgents.
+// writeAgentAddress writes the agent addresses of a new client, and the node name that it expects at each
+// address. The argument address has the format of ParseAgents.
 func (h Home) writeAgentAddress(address string) error {
 	if address == "" {
 		return nil

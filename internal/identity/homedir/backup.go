@@ -70,7 +70,7 @@ func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The state directory's bundle is not backed up separately.
+	// Merge the bundle of the state directory, because the backup holds only one bundle.
 	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.DefaultStateDir())))
 	skip := func(name string) bool { return slices.Contains(notBackedUp, name) || strings.Contains(name, ".tmp-") }
 	a.addFolder(h.filePath, "", skip)
@@ -121,8 +121,7 @@ func (h Home) newBackupLocker(trust *pki.Trust, order BackupOptions) (*keyring.L
 	return locker, nil
 }
 
-// backUpNode adds the current versions of the files that the agent writes, and the secret that decrypts
-// node/.
+// backUpNode adds the current versions of the files that the agent writes, and the secret that decrypts node/.
 func (h Home) backUpNode(a *archive, order BackupOptions) error {
 	dir := order.StateDir
 	files, trust, err := h.readFilesAndTrust(dir)

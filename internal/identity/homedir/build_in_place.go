@@ -14,14 +14,14 @@ import (
 	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
-// A prepared home has settings or handlers, but no identity. An image or a configuration tool creates such a home.
-// It cannot be replaced by a rename, because its folders may be mounts or may belong to a lower layer of an overlay.
-// One transaction therefore adds the identity to it.
+// A prepared home has settings or handlers, but no identity. A container image or a configuration tool
+// creates such a home. Its folders may be mount points or belong to a lower overlayfs layer, so a rename
+// cannot replace the home. The functions in this file add the identity files in one transaction instead.
 
 // CheckNew returns an error unless h is vacant or prepared, so that Init or Enroll can give it an identity. Call it
 // before prompting for a secret.
 func (h Home) CheckNew() error {
-	h.settleBuild()
+	h.recoverBuild()
 	if !h.isPrepared() {
 		return h.CheckVacant()
 	}
@@ -62,8 +62,8 @@ func (h Home) hasMainSettings() bool {
 	})
 }
 
-// newSettingsName returns an unused name for generated settings. That is config.yaml, or else a file in config.d that
-// sorts before the operator's files.
+// newSettingsName returns an unused file name for generated settings. It prefers config.yaml. Otherwise it
+// returns a name in config.d that sorts before the operator's files.
 func (h Home) newSettingsName() string {
 	if !h.hasMainSettings() {
 		return fileConfig
@@ -75,9 +75,10 @@ func (h Home) newSettingsName() string {
 	}
 }
 
-// settleBuild completes or rolls back the transaction of a killed command. If the home has no identity afterwards,
-// settleBuild removes the empty private folders. It ignores errors, because the caller refuses a home with leftovers.
-func (h Home) settleBuild() {
+// recoverBuild completes or rolls back the transaction of a killed command. If the home has no identity
+// afterwards, recoverBuild removes the empty private folders. It ignores errors, because the caller refuses a
+// home with leftovers.
+func (h Home) recoverBuild() {
 	_ = disk.Recover(string(h))
 	if homeFileExists(h.filePath(fileBundle)) || !homeFileExists(h.rawPath(innerDraft)) {
 		return
@@ -93,8 +94,8 @@ func (h Home) removeEmptyFolders() {
 	}
 }
 
-// buildNew gives a vacant or prepared home the files that fill writes to a draft. If fill fails or ctx is cancelled,
-// the home is unchanged.
+// buildNew calls fill to write a draft, and moves the draft's files into a vacant or prepared home. If fill
+// fails or ctx is cancelled, the home is unchanged.
 func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 	if err := h.CheckNew(); err != nil {
 		return err
@@ -122,7 +123,7 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 			return err
 		}
 		for _, folder := range []string{dirState, dirRunner} {
-			_ = os.Rename(draft.rawPath(folder), h.rawPath(folder)) // a client has none, and an agent creates them
+			_ = os.Rename(draft.rawPath(folder), h.rawPath(folder)) // optional: an agent creates them if missing
 		}
 		return nil
 	}))

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// noticeTime is how long before its end a client that is never renewed gets a warning.
+	// noticeTime is how long before its expiry a non-renewable client causes a warning.
 	noticeTime = 30 * 24 * time.Hour
-	// urgentTime is how long before its end an unused client needs the attention of an operator.
+	// urgentTime is how long before its expiry the warning about an unused client becomes urgent.
 	urgentTime = 7 * 24 * time.Hour
-	// briefLife is the longest lifetime of a client that gets no warning, because its end is expected.
-	briefLife = 24 * time.Hour
+	// maxUnwarnedLife is the longest client lifetime without a warning. Such a client is meant to expire soon.
+	maxUnwarnedLife = 24 * time.Hour
 )
 
-// termOfToken returns the term of a token. A renewal keeps NotBefore, so the period of a renewed token is longer than
-// its lifetime.
+// termOfToken estimates the signing time and the lifetime of a token. It limits the lifetime to
+// pki.ClientLife, because each renewal extends NotAfter but keeps NotBefore.
 func termOfToken(t *rpcauth.Token) pki.Term {
 	signed := t.NotBefore.Add(pki.Backdate)
 	return pki.Term{Signed: signed, Life: min(t.NotAfter.Sub(signed), pki.ClientLife)}
@@ -36,11 +36,12 @@ func IsTokenOverdue(t *rpcauth.Token, now time.Time) bool {
 // IsTokenEnding reports whether a token is still valid, but expires so soon that its owner should get a warning.
 func IsTokenEnding(t *rpcauth.Token, now time.Time) bool {
 	left := t.NotAfter.Sub(now)
-	return left > 0 && termOfToken(t).Life > briefLife && (t.IsFinal() && left <= noticeTime || IsTokenOverdue(t, now))
+	return left > 0 && termOfToken(t).Life > maxUnwarnedLife &&
+		(t.IsFinal() && left <= noticeTime || IsTokenOverdue(t, now))
 }
 
-// IsClientEnding is like IsTokenEnding for a loaded client, whose certificate contains the exact lifetime. isRenewable
-// reports whether use extends the client.
+// IsClientEnding is like IsTokenEnding for a loaded client, whose certificate contains the exact lifetime.
+// isRenewable reports whether the client is renewed automatically when it is used.
 func IsClientEnding(c *Client, now time.Time) (isEnding, isRenewable bool) {
 	token, err := inspectToken(c.Token)
 	if err != nil {
@@ -50,19 +51,20 @@ func IsClientEnding(c *Client, now time.Time) (isEnding, isRenewable bool) {
 		return IsTokenEnding(token, now), false
 	}
 	_, isOverdue := ClientExpiry(c, now)
-	return isOverdue && pki.TermOf(c.Certificate.Leaf).Life > briefLife, true
+	return isOverdue && pki.TermOf(c.Certificate.Leaf).Life > maxUnwarnedLife, true
 }
 
-// ApplyRenewals sets NotAfter of each token to the expiry of the version that its client uses. That is later if another
-// keeper has renewed the token. It is earlier if the client does not store its renewals.
+// ApplyRenewals corrects NotAfter of each token to the expiry of the version that the client really uses. The
+// expiry moves later if another keeper has renewed the token. It moves earlier if the client keeps using an
+// old version, because the client does not save renewed tokens.
 func (h Home) ApplyRenewals(dir StateDir, tokens []*rpcauth.Token) {
 	if trust, err := h.loadTrust(); err == nil {
 		applyRenewals(tokens, readEnrollments(dir, trust), readReusedTokens(dir))
 	}
 }
 
-// applyRenewals implements ApplyRenewals. Keepers exchange the expiry times in their lists of enrollments, but not the
-// tokens.
+// applyRenewals implements ApplyRenewals. It reads renewals from the enrollments in all, because keepers
+// exchange enrollments but not tokens. reused is the result of readReusedTokens.
 func applyRenewals(tokens []*rpcauth.Token, all enrollments.List, reused map[[16]byte]time.Time) {
 	ends := make(map[[32]byte]int64)
 	for _, known := range all {
@@ -72,7 +74,8 @@ func applyRenewals(tokens []*rpcauth.Token, all enrollments.List, reused map[[16
 		if end := ends[[32]byte(token.Key)]; end > token.NotAfter.Unix() && !token.IsFinal() {
 			token.NotAfter = time.Unix(end, 0).UTC()
 		}
-		// A renewal after the end of the reused version proves that the client has stored a newer version.
+		// Use the expiry of the old version that the client has reused. Exception: if the token was renewed
+		// after that version expired, the client must have saved a newer version.
 		if end, ok := reused[token.ID]; ok && token.NotAfter.Sub(end) <= pki.ClientLife+pki.Tolerance {
 			token.NotAfter = end
 		}
@@ -85,10 +88,11 @@ func readEnrollments(dir StateDir, trust *pki.Trust) enrollments.List {
 	return book.All()
 }
 
-// readReusedTokens returns the expiry of each token that a client has presented again after a renewal, by token id. It
-// includes expired tokens.
+// readReusedTokens maps token ids to the expiry of the old version that a client still used after a renewal.
+// It includes expired tokens.
 func readReusedTokens(dir StateDir) map[[16]byte]time.Time {
-	tokens, _ := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).Reused().List(time.Time{}) // best effort
+	folder := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).ReusedFolder()
+	tokens, _ := folder.List(time.Time{}) // best effort
 	ends := make(map[[16]byte]time.Time)
 	for _, token := range tokens {
 		ends[token.ID] = token.NotAfter // the list is sorted by expiry
@@ -100,8 +104,8 @@ func readReusedTokens(dir StateDir) map[[16]byte]time.Time {
 type EndingClient struct {
 	Name     pki.Name
 	End      time.Time
-	IsStored bool // use does not extend the client, because it is never renewed or does not store its renewals
-	IsUrgent bool // the end would probably surprise the operator
+	IsStored bool // using the client does not extend it: it is not renewable, or discards renewals
+	IsUrgent bool // the expiry would probably surprise the operator
 }
 
 // FindEndingClients returns the clients that expire soon, the urgent clients first. tokens is the result of
@@ -129,7 +133,8 @@ func (h Home) FindEndingClients(dir StateDir, tokens []*rpcauth.Token, trust *pk
 			continue
 		}
 		isStored := token.IsFinal() || token.NotAfter.Equal(reused[token.ID])
-		// `pki issue node` gives a client the name and the lifetime of its node.
+		// Skip clients that an agent renews: this home's client, and a client with the name of a node, as
+		// `pki issue node` creates it.
 		if !isStored && (token.ID == ownID || len(all.FindByName(pki.KindNode, token.Subject)) > 0) {
 			continue
 		}

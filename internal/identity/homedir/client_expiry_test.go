@@ -152,7 +152,7 @@ func TestClientThatDiscardsRenewalsKeepsItsEnd(t *testing.T) {
 	if got := endingNames(t, keeper, trust, start.Add(70*oneDay)); got != nil {
 		t.Errorf("after one renewal: got %q, want no warning", got)
 	}
-	if err := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).Reused().Add(raw); err != nil {
+	if err := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).ReusedFolder().Add(raw); err != nil {
 		t.Fatal(err)
 	}
 	if got := renewOnDay(70); !got.Equal(stored.NotAfter) {

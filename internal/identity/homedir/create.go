@@ -114,8 +114,8 @@ func newAuthority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey)
 	return pki.NewIssuer(certs, key, trust)
 }
 
-// createNode creates the keys and files of a node. If ring is nil, the node founds the cluster. It returns the
-// authority that signed the node: by, or the new issuing key of a keeper.
+// createNode creates the keys and files of a node. If ring is nil, the node is the first of a new cluster. It
+// returns the authority that signed the node, which is the argument by or a keeper's new issuing key.
 func (h Home) createNode(
 	order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time,
 ) (_ *pki.Authority, err error) {
@@ -234,8 +234,7 @@ func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAdd
 	return errors.Join(err, h.writeAgentAddress(rpcAddr))
 }
 
-// writeCommonFiles writes the bundle and the optional config.yaml of a node's home, and creates state/ and
-// runner/.
+// writeCommonFiles writes the bundle and the optional config.yaml of a node's home, and creates state/ and runner/.
 func (h Home) writeCommonFiles(bundle, config []byte) error {
 	if err := h.writeFile(fileBundle, bundle, 0o644); err != nil {
 		return err

@@ -111,12 +111,10 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 	return got, err
 }
 
-// Enroll creates a home with new keys, and calls ask to obtain their certificate. If the home has a node but
-// no client, Enroll adds a client. It overwrites nothing. If it fails or ctx is cancelled, it leaves no
-// files.
+// Enroll creates a home with new keys, and calls ask to obtain their certificate. If the home has a node but no client,
+// Enroll adds a client. It overwrites nothing. If it fails or ctx is cancelled, it leaves no files.
 //
-// Enroll does as many local checks as possible before it calls ask, because an invitation can be used only
-// once.
+// Enroll does as many local checks as possible before it calls ask, because an invitation can be used only once.
 func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
 	if err := h.CheckEnroll(); err != nil {
 		return err

@@ -17,15 +17,13 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is
-// one.
+// Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is one.
 const (
 	enrollClientHint = "make a client: `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	mixedHomeHint    = "this home was put together from several: copy one whole home here"
 )
 
-// recreateHint returns a hint on how to obtain the named file again. If node is empty, the commands have
-// placeholders.
+// recreateHint returns a hint on how to obtain the named file again. If node is empty, the commands have placeholders.
 func (h Home) recreateHint(name, node string) string {
 	switch {
 	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
@@ -54,10 +52,11 @@ func (h Home) explainFileError(name string, err error) error {
 	return &Problem{Err: failed, Next: failed.hintFor("")}
 }
 
-// HintForNode is like problem.LabeledHintOf, but the commands for a file of a home name node instead of a placeholder.
+// HintForNode is like problem.LabeledHintOf. If err is about a file of a home, the commands in the hint
+// contain the given node name instead of a placeholder.
 func HintForNode(err error, node string) string {
 	hint := problem.LabeledHintOf(err)
-	if failed, ok := errors.AsType[*fileError](err); ok && hint == failed.hintFor("") { // a wrapper's hint stays
+	if failed, ok := errors.AsType[*fileError](err); ok && hint == failed.hintFor("") { // unless a wrapper set the hint
 		return failed.hintFor(node)
 	}
 	return hint
@@ -106,8 +105,7 @@ func (e *fileError) hintFor(node string) (next string) {
 	return next
 }
 
-// explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and
-// rpcauth.
+// explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and rpcauth.
 func (h Home) explainIdentityError(name string, err error) error {
 	return h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
 }

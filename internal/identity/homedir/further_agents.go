@@ -13,8 +13,9 @@ import (
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
 
-// The file client/further-agents lists the agents that a client calls if its first agent fails, one NODE@HOST:PORT in
-// each line. The first agent stays alone in client/rpc-addr, because earlier versions read that file.
+// The file client/further-agents lists the fallback agents that a client calls if its first agent fails. Each
+// line is NODE@HOST:PORT. The file client/rpc-addr holds only the first agent, because earlier versions read
+// that file.
 
 // MaxClientAgents is the maximum number of agents of one client. Each command connects to all of them.
 const MaxClientAgents = 8
@@ -27,8 +28,10 @@ func (a Agent) String() string {
 	return a.Node + "@" + a.Addr
 }
 
-// ParseAgents parses a list of agents with commas between them. It ignores a repeated address. Threat K19: each agent
-// but the first must name its node, because its first call may come when an attacker has that address.
+// ParseAgents parses a comma-separated list of agents. It ignores a repeated address.
+//
+// Threat K19: all agents except the first need a node name. The client may first call such an address much
+// later, when an attacker controls the address.
 func ParseAgents(text string) (agents []Agent, err error) {
 	for i, item := range strings.Split(text, ",") {
 		agent, err := ParseAgent(item)
@@ -48,8 +51,8 @@ func ParseAgents(text string) (agents []Agent, err error) {
 	return agents, nil
 }
 
-// WithFurtherAgents returns first and the client's further agents as a list for ParseAgents. With an error, it returns
-// only first.
+// WithFurtherAgents returns the argument first, followed by the client's fallback agents, in the format of
+// ParseAgents. If there is an error, the list contains only first.
 func WithFurtherAgents(c *Client, first string) (string, error) {
 	if c.home == "" { // the client was not loaded from a home
 		return first, nil

@@ -48,8 +48,7 @@ func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error
 	return latest, nil
 }
 
-// TokensByCommands is like IssuedTokens, but omits the tokens that the agent has issued and does not remove
-// duplicates.
+// TokensByCommands is like IssuedTokens, but omits the tokens that the agent has issued and does not remove duplicates.
 func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	all, err := h.issuedTokens().List(now)
 	if text, unread := h.readToken(); unread == nil {

@@ -13,10 +13,9 @@ import (
 	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
-// MoveRoot writes a backup with the root key to backupPath, verifies the backup, and removes the root key
-// from this home. After a crash at any point, the home or the backup has the complete key. If the file
-// already exists, it must be such a backup. MoveRoot records backupPath and the optional passphraseFile for
-// HasRootCopies.
+// MoveRoot writes a backup with the root key to backupPath, verifies the backup, and removes the root key from this
+// home. After a crash at any point, the home or the backup has the complete key. If the file already exists, it must be
+// such a backup. MoveRoot records backupPath and the optional passphraseFile for HasRootCopies.
 func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
@@ -78,8 +77,7 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	return nil
 }
 
-// HasRootCopies reports whether the backup or passphrase file that MoveRoot recorded still exists on this
-// host.
+// HasRootCopies reports whether the backup or passphrase file that MoveRoot recorded still exists on this host.
 func (h Home) HasRootCopies() bool {
 	text, err := h.readText(fileRootCopies)
 	return err == nil && slices.ContainsFunc(strings.Split(text, "\n"), homeFileExists)

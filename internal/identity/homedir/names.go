@@ -17,8 +17,7 @@ func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *s
 	return secgossip.ReadSavedState(cmp.Or(dir, h.DefaultStateDir()).State(), trust, now)
 }
 
-// checkBan returns an error if the name is banned, because no member would accept a new identity with that
-// name.
+// checkBan returns an error if the name is banned, because no member would accept a new identity with that name.
 func checkBan(known *secgossip.SavedState, kind pki.Kind, name pki.Name) error {
 	ban, banned := known.Ban(kind, name)
 	if !banned {

@@ -19,15 +19,15 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Packed is a new home on its way through a pipe. It contains private keys in the clear.
+// Packed holds the identity files of a new home for transfer through a pipe. Its private keys are not protected.
 //
-// Its text form is one PEM block, so that it survives tools that pass only text. The block holds the JSON form,
-// followed by the SHA-256 of that JSON. The hash detects damage, but does not authenticate the sender.
+// Its text form is one PEM block, so that it survives tools that pass only text. The block holds the JSON
+// form, followed by the SHA-256 of that JSON. The hash detects damage, but does not authenticate the sender.
 type Packed struct {
 	Format int          `json:"format"`
 	Files  []packedFile `json:"files"`
 
-	// The issuer suggests only these settings, because it must not choose which programs another host runs.
+	// The issuing host may suggest only these settings. Other settings could make the new host run a program.
 	Advertise []string `json:"advertise,omitempty"`
 	Join      []string `json:"join,omitempty"`
 	Profile   string   `json:"profile,omitempty"`
@@ -44,8 +44,8 @@ const (
 	packedBegin  = "-----BEGIN " + packedBlock + "-----"
 	packedEnd    = "-----END " + packedBlock + "-----"
 
-	// MaxPacked limits the text form in bytes. A keeper has about 37 KB. The limit leaves room for the largest trust
-	// lists, for a node and a client.
+	// MaxPacked is the maximum size of the text form in bytes. A packed keeper has about 37 KB. The limit
+	// leaves room for two copies of the largest trust lists: the node's and the client's.
 	MaxPacked = 4 << 20
 
 	// maxPackedFiles limits the number of files. A keeper with a client has about 15.
@@ -57,7 +57,7 @@ var packedNamePattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(bundle\.pem|trust-lists\.pem|(node|client|client/state)/[a-z][a-z0-9.-]{0,63})$`)
 })
 
-// ErrCutOff is returned if the text of a packed home has no end.
+// ErrCutOff is returned if the text of a packed home is truncated.
 var ErrCutOff = fmt.Errorf("the identity in the input is %w: it was cut off", keyring.ErrDamaged)
 
 // Pack calls issue with the path for a temporary home, and returns that home's identity files. It then removes the
@@ -112,8 +112,9 @@ func (p *Packed) Encode() ([]byte, error) {
 // HasPacked reports whether text contains the beginning of a packed home.
 func HasPacked(text []byte) bool { return bytes.Contains(text, []byte(packedBegin)) }
 
-// ParsePacked parses the first packed home in text, and ignores the text around it. It returns ErrCutOff if more text
-// may complete the home. It checks the names of the files, but not their contents.
+// ParsePacked parses the first packed home in text, and ignores the text around it. It returns ErrCutOff if
+// the end of the home is missing, so that the caller can read more input. It checks the names of the files,
+// but not their contents.
 func ParsePacked(text []byte) (*Packed, error) {
 	begin := bytes.Index(text, []byte(packedBegin))
 	text = text[max(begin, 0):]

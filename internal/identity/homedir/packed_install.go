@@ -22,8 +22,8 @@ type InstallOptions struct {
 // Installation describes the result of Install.
 type Installation struct {
 	Name, Cluster pki.Name
-	HasReplaced   bool // the home had this node already
-	HasNewClient  bool // false if p has no client, or if the home has kept its own client
+	HasReplaced   bool // an existing node of the same name was replaced
+	HasNewClient  bool // the client of the packed home was installed
 }
 
 // Install verifies a packed home and stores its identity in h. If h has a node of that name and cluster already,
@@ -49,7 +49,7 @@ func (h Home) Install(ctx context.Context, p *Packed, order InstallOptions, now 
 			if err := unpack(draft); err != nil {
 				return err
 			}
-			_, err := h.trustOfBoth(draft, order.StateDir)
+			_, err := h.mergeDraftTrust(draft, order.StateDir)
 			return err
 		})
 	default:
@@ -126,9 +126,9 @@ func (h Home) loadUnpacked(p *Packed, now time.Time) (got Installation, err erro
 	return got, err
 }
 
-// trustOfBoth checks that a draft belongs to the cluster of h. It returns the trust of h, extended by the roots of the
-// draft.
-func (h Home) trustOfBoth(draft Home, dir StateDir) (*pki.Trust, error) {
+// mergeDraftTrust checks that a draft belongs to the cluster of h. It returns the trust of h, extended by the
+// roots of the draft.
+func (h Home) mergeDraftTrust(draft Home, dir StateDir) (*pki.Trust, error) {
 	_, homeTrust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err

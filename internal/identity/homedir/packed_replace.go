@@ -13,14 +13,14 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// replaceNode replaces the node of h with the node that unpack writes to a draft, and completes got.
+// replaceNode replaces the node of h with the node that unpack writes to a draft. It records the changes in got.
 func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Time, unpack func(Home) error,
 	got *Installation,
 ) error {
 	if err := checkOwner(h.filePath("node")); err != nil {
 		return &Problem{Err: err, Next: "nothing was changed; run this as that user"}
 	}
-	release, err := h.LockRoot(ctx) // excludes other users of the draft
+	release, err := h.LockRoot(ctx) // keeps other commands out of the draft folder
 	if err != nil {
 		return err
 	}
@@ -30,11 +30,11 @@ func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Ti
 		if err := unpack(draft); err != nil {
 			return err
 		}
-		trust, err := h.trustOfBoth(draft, dir)
+		trust, err := h.mergeDraftTrust(draft, dir)
 		if err != nil {
 			return err
 		}
-		if err := h.checkSuccessor(draft, dir, trust, now); err != nil {
+		if err := h.checkReplacementNode(draft, dir, trust, now); err != nil {
 			return err
 		}
 		secrets, err := h.resealDraft(draft, dir, order.Unlock, trust)
@@ -60,8 +60,8 @@ func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Ti
 	}))
 }
 
-// checkSuccessor returns an error unless members would accept the node of a draft in the place of this home's node.
-func (h Home) checkSuccessor(draft Home, dir StateDir, trust *pki.Trust, now time.Time) error {
+// checkReplacementNode returns an error unless members would accept the draft's node instead of this home's node.
+func (h Home) checkReplacementNode(draft Home, dir StateDir, trust *pki.Trust, now time.Time) error {
 	refuse := func(reason, next string) error {
 		return &Problem{Err: fmt.Errorf("%s is %w %s", h, ErrExists, reason), Next: "nothing was changed; " + next}
 	}

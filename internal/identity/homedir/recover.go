@@ -40,8 +40,7 @@ func (h Home) Sweep(dir StateDir) error {
 //	node.old/, node.new/   between the two renames; node.new/ is complete
 //	node/                  the new files, and possibly node.old/
 //
-// Public files were hard-linked into node.new/. Operators use the same folder names when they replace a node
-// manually.
+// Public files were hard-linked into node.new/. Operators use the same folder names when they replace a node manually.
 const (
 	nodeNew = "node.new"
 	nodeOld = "node.old"

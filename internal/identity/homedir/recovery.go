@@ -17,8 +17,7 @@ type Theft = secgossip.Theft
 // RecoveryIdentity is a node or client in a Recovery.
 type RecoveryIdentity = secgossip.RecoveryIdentity
 
-// ErrTheft and ErrNoRecords are returned if a Theft does not match the member records that this host has
-// stored.
+// ErrTheft and ErrNoRecords are returned if a Theft does not match the member records that this host has stored.
 var ErrTheft, ErrNoRecords = secgossip.ErrTheft, secgossip.ErrNoRecords
 
 // Recovery holds the plan for a trust list, which restores control after the theft of a keeper.

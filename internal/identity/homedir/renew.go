@@ -42,8 +42,8 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 		disk.File{Name: fileNodeCred, Content: renewed.Credential}), nil
 }
 
-// checkSameNode returns an error unless two credentials have the same name and keys. It does not verify their
-// signatures.
+// checkSameNode returns an error unless two credentials have the same name and keys. It does not
+// verify their signatures.
 func checkSameNode(trust *pki.Trust, encoded, other []byte) error {
 	a, err := trust.ReadVerified(encoded)
 	if err != nil {
@@ -59,9 +59,8 @@ func checkSameNode(trust *pki.Trust, encoded, other []byte) error {
 	return nil
 }
 
-// preferRenewed returns files with the certificate and credential from dir, if these have the same name and
-// keys and do not expire earlier. Files of another node in dir are leftovers of a previous home, and are
-// ignored.
+// preferRenewed returns files with the certificate and credential from dir, if these have the same name and keys and do
+// not expire earlier. Files of another node in dir are leftovers of a previous home, and are ignored.
 func (h Home) preferRenewed(dir StateDir, files Files) Files {
 	certificate, certErr := Home(dir).readNodeFile(fileNodeCert)
 	credential, credErr := Home(dir).readNodeFile(fileNodeCred)

@@ -20,8 +20,7 @@ import (
 // belong to another client.
 var ErrNotReplaceable = errors.New("cannot be replaced now")
 
-// ClientFiles is a lock on a client's files, which prevents other processes from renewing them at the same
-// time.
+// ClientFiles is a lock on a client's files, which prevents other processes from renewing them at the same time.
 type ClientFiles struct {
 	home Home
 	lock *os.File
@@ -111,8 +110,8 @@ func SignClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	return request.Sign(c.Key, c.Trust.Cluster())
 }
 
-// VerifyClientRenewal verifies a keeper's answer to ClientRenewal, and returns a copy of c with the new certificate
-// and token.
+// VerifyClientRenewal verifies a keeper's answer to a request from SignClientRenewal. It returns a copy of c
+// with the new certificate and token.
 func VerifyClientRenewal(c *Client, answer []byte, now time.Time) (*Client, error) {
 	got, err := enroll.ParseAnswer(answer)
 	if err != nil {

@@ -140,8 +140,7 @@ func (h Home) renewRestoredIssuer(
 	return h.loadAuthority(by.Trust(), by.Signer().(*keyring.SigningKey))
 }
 
-// openIssuer is like LoadIssuer for a restored home. It uses the unlock secret from the backup, if there is
-// one.
+// openIssuer is like LoadIssuer for a restored home. It uses the unlock secret from the backup, if there is one.
 func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
 	if !homeFileExists(h.filePath(fileRestoredUnlock)) {
 		return h.LoadIssuer(Unlock{}, trust)

@@ -129,9 +129,8 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 	})
 }
 
-// checkRoot checks that the key in a draft is a current root key of the cluster. It also rewrites the
-// certificate, because an earlier release that was killed during a root key replacement may have left the old
-// certificate.
+// checkRoot checks that the key in a draft is a current root key of the cluster. It also rewrites the certificate,
+// because an earlier release that was killed during a root key replacement may have left the old certificate.
 func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	locker, err := keyring.PassphraseTextLocker(passphrase, 0)
 	if err != nil {

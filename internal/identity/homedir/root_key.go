@@ -59,9 +59,9 @@ type RevokeOrder struct {
 	StateDir StateDir
 }
 
-// RevokeByRoot signs the revocation of a node with the root key in this home. The caller sends the result to an agent.
-// If the node is a keeper that had revoked other keepers, these become valid again, and valid holds their names. See
-// secgossip.SavedState.RevokeByRoot.
+// RevokeByRoot signs the revocation of a node with the root key in this home. The caller sends the result to an
+// agent. If the node is a keeper that had revoked other keepers, these become valid again, and valid holds their
+// names. See secgossip.SavedState.RevokeByRoot.
 func (h Home) RevokeByRoot(
 	order RevokeOrder, ask Passphrase, now time.Time,
 ) (signed [][]byte, valid []string, err error) {
@@ -79,8 +79,7 @@ func (h Home) RevokeByRoot(
 	}, now)
 }
 
-// unlockRoot asks for the passphrase and decrypts the root key of this home. The caller must destroy the
-// signer.
+// unlockRoot asks for the passphrase and decrypts the root key of this home. The caller must destroy the signer.
 func (h Home) unlockRoot(trust *pki.Trust, ask Passphrase) (*pki.Authority, error) {
 	if !h.HasRoot() {
 		return nil, &Problem{

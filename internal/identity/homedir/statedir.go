@@ -121,7 +121,7 @@ func (d StateDir) readOnlyHint(h Home) string {
 	if d == InstalledStateDir || StateDir(target).hasState() {
 		target = "DIR" // never overwrite the state of another agent
 	}
-	// The test prevents a second paste from replacing newer state.
+	// `test` prevents overwriting newer state if the operator runs the command twice.
 	command := fmt.Sprintf("test ! -e %[1]s/state && mkdir -p %[1]s && cp -a %[2]s %[1]s/",
 		target, strings.Join(sources, " "))
 	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `%s`, "+

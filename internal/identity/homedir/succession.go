@@ -111,8 +111,8 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 	}
 	old, err := h.issuingAuthority(s.Trust, Unlock{}, true, order.Root)
 	if errors.Is(err, keyring.ErrWrongKey) && h.IsRootReplacementComplete(s.Trust) {
-		// The same command may have been interrupted after the new key had replaced the old key. Try the new
-		// passphrase.
+		// The same command may have been interrupted after the new key had replaced the old key. Try
+		// the new passphrase.
 		var resumed error
 		if s.root, resumed = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot); resumed == nil {
 			key.Destroy()

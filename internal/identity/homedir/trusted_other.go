@@ -7,8 +7,7 @@ import (
 	"os"
 )
 
-// OpenTrusted opens a security-relevant file. It checks nothing on this platform, which has no Unix
-// permissions.
+// OpenTrusted opens a security-relevant file. It checks nothing on this platform, which has no Unix permissions.
 func OpenTrusted(path string) (*os.File, error) { return os.Open(path) }
 
 func (Home) OtherOwner() (string, bool) { return "", false }

@@ -22,8 +22,7 @@ import (
 // other users must be unable to change or replace it. Otherwise the error wraps keyring.ErrPermissions and
 // includes the fix.
 //
-// Threat L06: OpenTrusted checks the open descriptor, so the file cannot be swapped between the check and the
-// read.
+// Threat L06: OpenTrusted checks the open descriptor, so the file cannot be swapped between the check and the read.
 func OpenTrusted(path string) (*os.File, error) {
 	folders := []string{filepath.Dir(path)}
 	if real, err := filepath.EvalSymlinks(path); err == nil && filepath.Dir(real) != folders[0] {

@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// A new node or client starts with the trust lists of its issuer. Otherwise it would obey the identities that a list
-// has ended, until it meets an honest member.
+// A new node or client gets its initial trust lists from the host that issues it. Otherwise it would accept
+// identities that a list has invalidated, until an honest member sends the list.
 
 const (
 	trustListBlock = "SECGOSSIP TRUST LIST"
@@ -19,8 +19,8 @@ const (
 	maxTrustListsFile = 2 * pki.MaxTrustLists * pki.MaxTrustList
 )
 
-// writeNodeTrustLists stores the first trust lists of a new node. The file never changes. It is outside state/,
-// because a home with state is its own state directory and must be writable.
+// writeNodeTrustLists stores the initial trust lists of a new node. The file never changes. It is not in
+// state/, because any file there would make the home the state directory, which must be writable.
 func (h Home) writeNodeTrustLists(lists [][]byte) error {
 	if len(lists) == 0 {
 		return nil
@@ -32,9 +32,11 @@ func (h Home) writeNodeTrustLists(lists [][]byte) error {
 	return h.writeFile(fileTrustLists, text, 0o644)
 }
 
-// addNodeTrustLists verifies the first trust lists of this home's node, and adds them to trust. The caller must verify
-// the node's own certificate first, because that certificate may depend on a later list. A missing or damaged file
-// is not an error, because members also send their lists.
+// addNodeTrustLists adds the trust lists that writeNodeTrustLists has stored to trust. It ignores a missing
+// or damaged file, because members also send their lists.
+//
+// Call it after verifying the node's own certificate. The stored lists may be outdated, and would then reject
+// a certificate that was renewed under a newer list.
 func (h Home) addNodeTrustLists(trust *pki.Trust) {
 	file, err := OpenTrusted(h.filePath(fileTrustLists))
 	if err != nil {
@@ -47,8 +49,9 @@ func (h Home) addNodeTrustLists(trust *pki.Trust) {
 	}
 }
 
-// writeClientTrustLists stores the first trust lists of a new client with the client's revocations. A client must not
-// use fileTrustLists: after a later theft, it would refuse the agents from which it gets the later list.
+// writeClientTrustLists stores the initial trust lists of a new client with the client's revocations, where
+// newer lists replace them. It does not use fileTrustLists, which never changes. After another theft, an
+// outdated list would make the client reject the agents that could send the new list.
 func (h Home) writeClientTrustLists(bundle []byte, lists [][]byte) error {
 	if len(lists) == 0 {
 		return nil

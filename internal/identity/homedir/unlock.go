@@ -46,8 +46,8 @@ func (u Unlock) Check() error {
 // Set reports whether u names a file.
 func (u Unlock) Set() bool { return u != Unlock{} }
 
-// PrivatePaths returns the existing unlock files and the systemd credentials folder, which must be hidden from
-// handlers.
+// PrivatePaths returns the existing unlock files and the systemd credentials folder, which must be
+// hidden from handlers.
 func (u Unlock) PrivatePaths() []string {
 	var paths []string
 	for _, path := range []string{u.PassphraseFile, u.IdentityFile, os.Getenv("CREDENTIALS_DIRECTORY")} {

@@ -1,10 +1,9 @@
 // Package issuer issues and renews identities on a keeper, a node that has an issuing key.
 //
-// An [Issuer] stores invitations ([Issuer.Invite]), answers enrolling hosts ([Issuer.Enroll]) and renews
-// identities ([Issuer.Renew]). It runs in the runner, the agent process without network access, and does not
-// trust the network process that forwards the requests. A client signs each invitation, and the host signs
-// its request with the key of the invitation. So an attacker in the network process of a keeper cannot get a
-// certificate.
+// An [Issuer] stores invitations ([Issuer.Invite]), answers enrolling hosts ([Issuer.Enroll]) and renews identities
+// ([Issuer.Renew]). It runs in the runner, the agent process without network access, and does not trust the network
+// process that forwards the requests. A client signs each invitation, and the host signs its request with the key of
+// the invitation. So an attacker in the network process of a keeper cannot get a certificate.
 package issuer
 
 import (
@@ -25,8 +24,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NodeLife is the lifetime of the certificate of an invited node, unless the invitation sets another
-// lifetime.
+// NodeLife is the lifetime of the certificate of an invited node, unless the invitation sets another lifetime.
 const NodeLife = 30 * 24 * time.Hour
 
 const (
@@ -39,8 +37,7 @@ const (
 )
 
 var (
-	// ErrBanned is returned if the name or key to issue is banned, so that no member would accept the
-	// identity.
+	// ErrBanned is returned if the name or key to issue is banned, so that no member would accept the identity.
 	ErrBanned = errors.New("banned")
 	// ErrFull is returned if there are too many unexpired invitations.
 	ErrFull = errors.New("too many invitations at once")
@@ -144,8 +141,8 @@ func (i *Issuer) Destroy() {
 // LoadError returns the error from reading the invitations and enrollments of an earlier run, or nil.
 func (i *Issuer) LoadError() error { return i.loadErr }
 
-// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same
-// name.
+// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for
+// the same name.
 func (i *Issuer) Invite(raw []byte) error {
 	now, mark := i.now(), i.trustListMark()
 	order, err := i.verifier.VerifyInvitation(raw, now)
@@ -243,7 +240,7 @@ func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now ti
 	return nil
 }
 
-// isRevoked reports whether an eviction or a ban covers an issuance whose signer is not known.
+// isRevoked reports whether an identity was evicted or banned. It ignores trust lists, so issuance needs no signer.
 func (i *Issuer) isRevoked(issuance pki.Issuance) bool {
 	return errors.Is(i.authority.Trust().CheckIssuance(issuance), pki.ErrRevoked)
 }
@@ -273,7 +270,7 @@ type OpenInvitation struct {
 
 	Mark pki.ListMark // trust list mark at the creation of the invitation
 
-	Closure Closure // set if a revocation has closed the invitation; its hosts then receive the reason
+	Closure Closure // set if a revocation has made the invitation unusable; hosts receive the reason
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
@@ -410,8 +407,8 @@ func (i *Issuer) inviter(open invitation, now time.Time) (*rpcauth.Token, error)
 	return order.Token, nil
 }
 
-// reverifyInvitation verifies the client's signed invitation again. It fails if the client or the invitation was
-// revoked.
+// reverifyInvitation verifies the client's signed invitation again. It fails if the client or the
+// invitation was revoked.
 func (i *Issuer) reverifyInvitation(open invitation, now time.Time) (*rpcauth.Invitation, error) {
 	order, err := i.verifier.VerifyInvitation(open.Order, now)
 	if err != nil {

@@ -123,13 +123,13 @@ func (i *Issuer) verifyClientRenewal(request *enroll.Renewal, now time.Time) (*r
 	return &renewalApplicant{order.Token.Subject, order.Token.Key, time.Time{}, renew}, nil
 }
 
-// renewClient answers the renewal of a client. presented is the encoding of order.Token.
+// renewClient answers the renewal request of a client. The argument presented is order.Token in encoded form.
 func (i *Issuer) renewClient(order authority.ClientRenewal, presented []byte, now time.Time) (*enroll.Answer, error) {
 	answer, err := i.answerOrder(order, now)
 	if err == nil {
 		token := order.Token
 		if i.wasRenewed(order) {
-			_ = i.issuedTokens.Reused().Add(presented) // the next renewal tries again
+			_ = i.issuedTokens.ReusedFolder().Add(presented) // best effort; repeated at the next renewal
 		}
 		_ = i.issuedTokens.Add(answer.Token) // a full disk must not lock the client out
 		i.recordEnrollment(enrollments.Enrollment{

@@ -173,7 +173,7 @@ func TestOnlyATokenThatWasAlreadyRenewedIsRecordedAsReused(t *testing.T) {
 		if _, err := i.Renew(l.clientRenewal(jobKey, jobCert, jobToken)); err != nil {
 			t.Fatal(err)
 		}
-		reused, err := i.issuedTokens.Reused().List(l.now)
+		reused, err := i.issuedTokens.ReusedFolder().List(l.now)
 		if err != nil || len(reused) != round {
 			t.Fatalf("round %d: got %d reused tokens (%v), want %d", round, len(reused), err, round)
 		}

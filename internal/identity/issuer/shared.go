@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// invitationUse records that one host has used an invitation for several hosts.
+// invitationUse is the record of a host that has enrolled with a shared invitation (an invitation for several hosts).
 type invitationUse struct {
 	_    struct{} `cbor:",toarray"`
 	Name pki.Name
@@ -23,8 +23,8 @@ type invitationUse struct {
 // seen the host. Usually one command enrolls the host and starts its agent.
 const nameReservationTime = time.Hour
 
-// answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
-// when it asks again, and counts once.
+// answerSharedLocked answers a host that enrolls with a shared invitation. If the same host asks again, it
+// gets a new certificate, but does not use up another slot of the invitation.
 func (i *Issuer) answerSharedLocked(
 	index int, request *enroll.Request, inUse string, now time.Time,
 ) (*enroll.Answer, error) {
@@ -36,7 +36,7 @@ func (i *Issuer) answerSharedLocked(
 	if err != nil {
 		return nil, err
 	}
-	if closure := i.findEvictedUser(open); closure != (Closure{}) {
+	if closure := i.findEvictedHost(open); closure != (Closure{}) {
 		return &enroll.Answer{Refusal: enroll.Ended, Detail: closure.Reason}, nil
 	}
 	isRetry := slices.ContainsFunc(open.Uses, func(by invitationUse) bool {
@@ -60,7 +60,8 @@ func (i *Issuer) answerSharedLocked(
 				other.Name, other.EnrolledAt().Format("15:04:05 UTC")),
 		}, nil
 	}
-	// Members forget a temporary host after a day. A reader of the invitation could then take over its name.
+	// Never issue a name twice from one invitation. Members forget a temporary host after a day, so anyone
+	// with the invitation could otherwise take over that host's name.
 	if !isRetry && slices.ContainsFunc(open.Uses, func(by invitationUse) bool { return by.Name == request.Name }) {
 		detail := fmt.Sprintf("another host called %s has used this invitation", request.Name)
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: detail}, nil

@@ -40,7 +40,7 @@ func (i *Issuer) awaitDiskLocked() error {
 			w.writeDone.Wait()
 			continue
 		}
-		w.isWriting, w.nextWrite = true, new(batchWrite) // ownWrite was w.nextWrite, the only unfinished write
+		w.isWriting, w.nextWrite = true, new(batchWrite) // later changes wait for the next write
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.writeBook(writing)

@@ -172,8 +172,8 @@ func (r *retryState) planRetry(former *pki.Credential, now time.Time) (pause tim
 // or a clock change.
 const clockCheckInterval = 10 * time.Second
 
-// sleepUntil sleeps until the time that deadline returns. It calls deadline again after each clockCheckInterval and
-// each wake-up. It returns false if ctx ends.
+// sleepUntil sleeps until the time that the function deadline returns. It calls deadline again after each
+// clockCheckInterval and after each value on r.Wake. It returns false if ctx ends.
 func (r *Renewer) sleepUntil(ctx context.Context, deadline func() time.Time) bool {
 	for {
 		left := time.Until(deadline())

@@ -1,5 +1,4 @@
-// Package succession encodes the [State] that each host reports during the replacement of the cluster's root
-// key.
+// Package succession encodes the [State] that each host reports during the replacement of the cluster's root key.
 package succession
 
 import (

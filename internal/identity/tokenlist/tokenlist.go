@@ -23,9 +23,9 @@ import (
 // without reading them.
 type Folder string
 
-// Reused returns the folder for the tokens that clients have presented again after a renewal. Such a client does not
-// store its renewals, for example because each CI job unpacks it from a secret.
-func (f Folder) Reused() Folder { return f + ".reused" }
+// ReusedFolder returns the folder for old tokens that clients still used after a renewal. Such a client does
+// not save renewed tokens, for example because each CI job unpacks the client from a secret.
+func (f Folder) ReusedFolder() Folder { return f + ".reused" }
 
 // MaxTokens is the maximum number of tokens in a folder. Add removes the tokens that expire first.
 const MaxTokens = 10_000
@@ -63,9 +63,8 @@ func (f Folder) Add(raw []byte) error {
 	return disk.SyncFolder(string(f))
 }
 
-// List returns the unexpired tokens, sorted by expiry. A renewed token appears after its former version, with
-// the same id. A missing folder is an empty list. List skips unreadable files, which a power failure may
-// leave.
+// List returns the unexpired tokens, sorted by expiry. A renewed token appears after its former version, with the same
+// id. A missing folder is an empty list. List skips unreadable files, which a power failure may leave.
 func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 	names, err := f.listNames()
 	if errors.Is(err, fs.ErrNotExist) {

@@ -124,8 +124,8 @@ func ParseNumber(text string) (int, error) {
 		n, err = strconv.ParseUint(plain, 0, 31)
 	}
 	if err != nil {
-		// YAML and JSON may write integers as 5.0 or 1e3. Reject 1.000, in which the point may be a thousands
-		// separator.
+		// YAML and JSON may write integers as 5.0 or 1e3. Reject 1.000, in which the point may be
+		// a thousands separator.
 		f, notFloat := strconv.ParseFloat(plain, 64)
 		if notFloat != nil || f < 0 || f > math.MaxInt32 || f != math.Trunc(f) || strings.Contains(plain, ".000") {
 			return 0, fmt.Errorf("%.64q: want a whole number, such as 10", text)

@@ -21,8 +21,7 @@ type LineReader struct {
 	previousRune rune
 }
 
-// NewLineReader returns a Lines that reads from the given reader. limit is the maximum length of a line in UTF-8
-// bytes.
+// NewLineReader returns a LineReader for the given reader. limit is the maximum length of a line in UTF-8 bytes.
 func NewLineReader(from io.Reader, limit int) *LineReader {
 	return &LineReader{reader: bufio.NewReader(from), maxLength: limit, previousRune: '\n'}
 }

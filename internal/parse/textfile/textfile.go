@@ -2,7 +2,7 @@
 // without a byte-order mark, UTF-16 with a byte-order mark, and LF, CRLF or CR line endings.
 //
 // Every file that a user may have edited is read through this package. [Decode] converts a whole file, and
-// [Lines] converts a stream.
+// [LineReader] converts a stream.
 package textfile
 
 import (
@@ -93,8 +93,7 @@ func utf16Decoder(order binary.ByteOrder) func(text []byte) (rune, int) {
 	}
 }
 
-// TrimLines removes the leading and trailing white space of every line, in place. Pasted text is often
-// indented.
+// TrimLines removes the leading and trailing white space of every line, in place. Pasted text is often indented.
 func TrimLines(text []byte) []byte {
 	out := text[:0]
 	for line := range bytes.Lines(text) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// resolveAddress converts an address with an optional port to numeric form. looked reports whether it had to
-// look up a host name.
+// resolveAddress converts an address with an optional port to numeric form. The boolean is true if the
+// address contained a host name.
 func resolveAddress(address string) (text string, looked bool, err error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// addLineNumber adds the line to an error that package json has returned for content.
+// addLineNumber adds the line number to an error that package json has returned for content.
 func addLineNumber(err error, content []byte) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return fmt.Errorf("line %d: %w", findLine(content, int(syntax.Offset)), err)
@@ -23,7 +23,7 @@ func addLineNumber(err error, content []byte) error {
 	return err
 }
 
-// findLine returns the number of the line that has the last byte before offset.
+// findLine returns the line number of the last byte before offset.
 func findLine(content []byte, offset int) int {
 	return 1 + bytes.Count(content[:min(max(offset-1, 0), len(content))], []byte("\n"))
 }

@@ -29,8 +29,7 @@ type Host struct {
 	// interface is not an error.
 	IsForAnotherHost bool
 
-	// IsSerfRunning reports whether Serf continues to run on all hosts. If so, Serf keeps its ports and event
-	// handlers.
+	// IsSerfRunning reports whether Serf continues to run on all hosts. If so, Serf keeps its ports and event handlers.
 	IsSerfRunning bool
 }
 

@@ -2,9 +2,8 @@
 //
 // A Proxy accepts connections, decodes each request, and calls a secgossip agent through package serf.
 //
-// The protocol is MessagePack over TCP without encryption, so the proxy listens only on loopback. All
-// connected programs act as the same client of the cluster. They can only read, unless Config.Allow permits
-// more.
+// The protocol is MessagePack over TCP without encryption, so the proxy listens only on loopback. All connected
+// programs act as the same client of the cluster. They can only read, unless Config.Allow permits more.
 package proxy
 
 import (

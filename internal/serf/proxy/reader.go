@@ -53,8 +53,7 @@ func (r *reader) awaitRequest() error {
 // errMalformedRequest is returned if the input is not a request of Serf's protocol.
 var errMalformedRequest = errors.New("This is not a request of Serf's RPC protocol")
 
-// read decodes one object of at most limit bytes. The error is either errDisconnected or a message for the
-// program.
+// read decodes one object of at most limit bytes. The error is either errDisconnected or a message for the program.
 func (r *reader) read(object any, limit int) error {
 	raw, err := msgpack.Append(nil, r.input, limit)
 	switch {
