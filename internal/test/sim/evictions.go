@@ -132,6 +132,9 @@ func (s *step) banNames() {
 	keeper := pick(s, s.keepers()...)
 	keeper.isPinned = true
 	for i := range 1 + s.IntN(3) {
+		if keeper.ClockOffset > 10*day {
+			return // members refuse a revocation from so far in the future
+		}
 		s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i), "--timeout=5s")
 	}
 }

@@ -155,7 +155,8 @@ func (w *world) verifyEvents() error {
 				continue
 			}
 			state := "nothing"
-			if e.name != "again" && h.hadTrouble(down, e.firedAt) {
+			mustRepeat := e.name == "again" && len(h.runs[runKey{e.name, e.number}]) < 2 // a run is repeated once
+			if !mustRepeat && h.hadTrouble(down, e.firedAt) {
 				state = w.askOutcome(h, e)[h]
 			}
 			isReported := state == stateFailed || state == stateRestarted || state == stateNotRun
