@@ -42,7 +42,7 @@ type agentPin struct {
 
 	mu            sync.Mutex
 	expectedAgent homedir.Agent
-	isOverridden  bool                // the caller wrote NODE@ADDRESS, and the home stores another NODE or none
+	isOverridden  bool                // the caller passed NODE@ADDRESS, and the home stores a different NODE or none
 	pausedUntil   time.Time           // no revocations are fetched before this time
 	chain         []*x509.Certificate // certificates of the latest accepted handshake
 }
@@ -72,7 +72,7 @@ func (p *agentPin) checkCertificate(chain []*x509.Certificate) error {
 	}
 }
 
-// verifyNode returns the name of the node that has answered last, and an error if that node is known to be evicted.
+// verifyNode returns the name of the node of the latest handshake. It also returns an error if that node is evicted.
 func (p *agentPin) verifyNode() (node string, err error) {
 	p.mu.Lock()
 	chain := p.chain
@@ -120,7 +120,7 @@ func (p *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	chain := answer.TLS.PeerCertificates
 	p.storeMu.Lock()
 	p.operator.Trust.AcceptChain(chain, time.Now())
-	// In a read-only home, they apply only to this process.
+	// If the home is read-only, the revocations apply only to this process.
 	_ = homedir.StoreRevocations(p.operator, trust.GetIssuers(), trust.GetRevocations())
 	p.storeMu.Unlock()
 	if err := p.checkEviction(chain); err != nil {
@@ -175,8 +175,7 @@ func (p *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 			others = append(others, addr.Unmap())
 		}
 	}
-	// A host name may have one address per family. Further addresses in the same family may belong to other
-	// hosts.
+	// A host name may have one address per family. Further addresses in the same family may belong to other hosts.
 	isShared := slices.ContainsFunc(others, func(other netip.Addr) bool {
 		return slices.ContainsFunc(own, func(addr netip.Addr) bool { return addr.Is4() == other.Is4() })
 	})

@@ -44,8 +44,8 @@ const (
 	Failed  = reply.Failed
 )
 
-// QueryCallbacks holds the callbacks for the progress of a query. Ask calls them sequentially. Each callback may be
-// nil.
+// QueryCallbacks holds the callbacks for the progress of a query. Ask calls them sequentially. Each callback
+// may be nil.
 type QueryCallbacks struct {
 	// Began is called when the agent has accepted the query.
 	Began func(id string, about *secgossipv1.PrepareQueryResponse)
@@ -66,8 +66,7 @@ type QueryCallbacks struct {
 
 // Ask signs a query and passes it to the agent, which sends it to all matching hosts. Ask sets Cluster,
 // Origin and LTime of the request. If Timeout is zero, it uses the timeout that the agent proposes. Ask
-// returns when every live target has replied, or after the timeout. missing lists the hosts without a valid
-// reply.
+// returns when every live target has replied, or after the timeout. missing lists the hosts without a valid reply.
 //
 // The error is ErrQuery for an invalid query, a *home.Problem for an invalid token, io.EOF if the agent stops
 // first, or an API error.
@@ -80,7 +79,7 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 	return missing, c.replaceErrorIfClosed(err)
 }
 
-// queryAgent implements Ask, but keeps an LTime that is not zero. It passes the targets of the query to onStart.
+// queryAgent implements Ask, but does not replace a non-zero req.LTime. It passes the query's targets to onStart.
 func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks,
 	onStart func(targets []string, canHold bool),
 ) (missing []string, err error) {

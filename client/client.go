@@ -56,8 +56,7 @@ const DefaultTimeout = 10 * time.Second
 // Fire, Ask, Set, Unset and Remove sign their requests with the client's key, because every host verifies the sender.
 // The embedded calls come from package api/secgossip/v1, which documents the grant (permission) that each call needs.
 //
-// While it is open, a Client renews its certificate and token. It also stores them in its folder if that is
-// writable.
+// While it is open, a Client renews its certificate and token. It also stores them in its folder if that is writable.
 type Client struct {
 	// AgentServiceClient provides the calls of the API. Their errors are *connect.Error from
 	// connectrpc.com/connect/v2. IsRemote distinguishes an error of the agent from a failed connection.

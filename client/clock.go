@@ -14,8 +14,9 @@ import (
 // clients may advance that time.
 const clockRefreshInterval = 100 * time.Millisecond
 
-// maxIssueLead limits how far issueTime moves past the client's clock. It is below the clock skew that hosts allow, so
-// that a wrong Lamport time cannot make them refuse the events of a client whose clock is right.
+// maxIssueLead limits how far issueTime may be ahead of the client's clock. The limit is below the clock skew
+// that hosts allow. Otherwise a wrong Lamport time could make hosts refuse the events of a client with a
+// correct clock.
 const maxIssueLead = 90 * time.Second
 
 // eventClock is the client's copy of the agent's Lamport clock for events.
@@ -79,9 +80,9 @@ func (e *eventClock) requestTime(request *clockRequest, c *Client) {
 	close(request.doneCh)
 }
 
-// issueTime returns the time at which to sign the next event, usually the present time. A Lamport time may exceed the
-// issue time only by rpcauth.MaxLamportAhead. After a client with a fast clock, a client with a slow clock therefore
-// needs a later issue time. Otherwise hosts would skip its event as older.
+// issueTime returns the timestamp for the next event, usually the current time. A Lamport time may exceed the
+// timestamp by at most rpcauth.MaxLamportAhead. If a client with a fast clock has advanced the Lamport time,
+// this client needs a later timestamp. Otherwise hosts would skip its event as outdated.
 func (e *eventClock) issueTime() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()

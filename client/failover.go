@@ -62,8 +62,8 @@ func hasNoResult(err error) bool {
 	return isConnectionLost(err) || connect.CodeOf(err) == connect.CodeInternal
 }
 
-// resendAfterLoss calls send, and calls it again while an agent fails without a result and other agents remain. send
-// must send the same bytes each time, because a new signature could run an event twice or undo a rollback.
+// resendAfterLoss calls send, and retries with the next agent if an agent fails without a result. send must
+// send the same bytes each time, because a new signature could run an event twice or undo a rollback.
 func (c *Client) resendAfterLoss(ctx context.Context, send func(isResent bool) error) error {
 	err := send(false)
 	for range len(c.connections) - 1 {
@@ -75,8 +75,8 @@ func (c *Client) resendAfterLoss(ctx context.Context, send func(isResent bool) e
 	return err
 }
 
-// resultOfResend converts the answer to a request that another agent may have accepted before. A refusal then does not
-// show that nothing has changed.
+// resultOfResend interprets the error of a request that was resent to a second agent. A duplicate counts as
+// success. A refusal means an unknown outcome, because the first agent may have accepted the request.
 func resultOfResend(err error) error {
 	switch {
 	case connect.CodeOf(err) == connect.CodeAlreadyExists:

@@ -53,7 +53,7 @@ func (c *Client) Fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 // ExpectOnlyEvents makes the next call of Fire faster if the program makes no other calls and the agent is on this
 // host. Call it directly before Fire. Other calls still work, but need a second connection.
 func (c *Client) ExpectOnlyEvents() {
-	if c.failover == nil { // otherwise the choice of an agent needs other calls
+	if c.failover == nil { // failover needs further calls to choose an agent
 		c.connections[0].BeginSeries()
 	}
 }
@@ -111,7 +111,7 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	return c.fireAt(ctx, req, now)
 }
 
-// fireAt fires an event that has its Lamport time. now is the issue time of the event.
+// fireAt fires an event whose req.LTime is already set. now is the timestamp of the event.
 func (c *Client) fireAt(ctx context.Context, req rpcauth.EventRequest, now time.Time) (Event, error) {
 	token, err := c.signingToken(ctx, time.Now())
 	if err != nil {

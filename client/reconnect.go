@@ -14,16 +14,16 @@ const (
 	// reconnectPause is the pause before a call is repeated.
 	reconnectPause = 250 * time.Millisecond
 
-	// rejoinTime is how long after a lost connection absent hosts are still expected. The agent may have restarted, and
-	// then needs this time to find the other members.
+	// rejoinTime is how long the client waits for absent hosts after a lost connection. The agent may have
+	// restarted, and then needs this time to find the other members.
 	rejoinTime = 15 * time.Second
 )
 
 // reconnector repeats the calls of one long operation after a lost connection. The zero value is ready for use.
 type reconnector struct{ lostAt time.Time }
 
-// repeat calls try until the agent answers, or until the deadline has passed. try reports whether its result has absent
-// hosts. Such a result is final only if the connection was not lost within rejoinTime.
+// repeat calls try until the agent answers or the deadline passes. try reports whether hosts are absent from
+// its result. For rejoinTime after a lost connection, repeat also retries such a result.
 func (r *reconnector) repeat(ctx context.Context, deadline time.Time, try func() (hasAbsent bool, err error)) error {
 	for {
 		hasAbsent, err := try()
@@ -38,5 +38,6 @@ func (r *reconnector) repeat(ctx context.Context, deadline time.Time, try func()
 	}
 }
 
-// isConnectionLost reports whether a call has failed because the agent stopped or was not reached, and not by Close.
+// isConnectionLost reports whether a call failed because the agent stopped or is unreachable. It is false
+// after Close.
 func isConnectionLost(err error) bool { return rpc.IsConnectionLost(err) && !errors.Is(err, ErrClosed) }

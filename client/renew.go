@@ -120,8 +120,7 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 	return renewed
 }
 
-// signingToken returns the token for signing a request. It first waits for a renewal that the agent has
-// requested.
+// signingToken returns the token for signing a request. It first waits for a renewal that the agent has requested.
 func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error) {
 	if c.isClosed() {
 		return nil, ErrClosed

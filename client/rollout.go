@@ -48,25 +48,30 @@ type Rollout struct {
 	Value, ReplacedValue *secgossipv1.Value
 }
 
-// RolloutHost is the result of a rollout on one host. A host without a step has StateNotStarted, StateOff or
-// StateNoAnswer.
+// RolloutHost is the result of a rollout on one host. A host without a step has StateNotStarted,
+// StateOff or StateNoAnswer.
 type RolloutHost struct {
 	HostResult
 	EventID  string        // event of the host's step; empty without a step
 	Duration time.Duration // from the start of the step to the present state
 
-	// IsOlder reports whether the agent is too old to count the event as the run for a value. It then runs again.
+	// IsOlder reports whether the host's agent is too old to count its step as a run of the value. That host
+	// runs its handler again when the value is stored.
 	IsOlder bool
 }
 
-// FireRolling runs an event on a few hosts at a time, in the order of their names. Each step is one event, and the next
-// step begins when its handlers have succeeded. Hosts that join or return meanwhile get a step, too. Hosts that are
-// still off at the end get no event, and are not an error. The grant for the event is sufficient.
+// FireRolling runs an event on a few hosts at a time, in the order of their names. Each step fires one event.
+// The next step begins when the handlers have succeeded. Hosts that join or return during the rollout are
+// included. Hosts that stay down receive no event, and cause no error. The client needs only the grant for
+// the event.
 //
-// FireRolling returns ErrRolloutStopped if a host of a step has a state other than StateDone or StateNoHandler. It
-// returns ErrRolloutOvertaken if another client sets a value of that name, or if a finished host with a handler for
-// set:NAME receives an event with another text. After a lost connection, FireRolling continues within options.Limit.
-// With each error, it returns the results so far.
+// FireRolling returns ErrRolloutStopped if a host ends its step in a state other than StateDone or
+// StateNoHandler. It returns ErrRolloutOvertaken in two cases:
+//   - Another client sets a value with the event's name.
+//   - A finished host that handles set:NAME receives that event with a different payload.
+//
+// After a lost connection, FireRolling retries for up to options.Limit. With an error, it also returns the
+// partial results.
 func (c *Client) FireRolling(ctx context.Context, req rpcauth.EventRequest, options RolloutOptions) (Rollout, error) {
 	if err := req.Check(); err != nil {
 		return Rollout{}, fmt.Errorf("%w: %w", ErrEvent, err)
@@ -95,8 +100,9 @@ func (c *Client) SetRolling(ctx context.Context, name string, text []byte, optio
 
 // rollout holds the state of one call of FireRolling or SetRolling.
 //
-// The whole rollout has the Lamport time of its start. The value gets the time begin, and all steps get the next time.
-// So each later value or event wins on every host, and hosts count their step as the run for the value.
+// A rollout reserves two Lamport times at its start: begin for the value, and the next time for all steps.
+// Any later value or event therefore overrides the rollout on every host. Hosts also count their step as a
+// run of the value.
 type rollout struct {
 	client     *Client
 	request    rpcauth.EventRequest
@@ -106,7 +112,7 @@ type rollout struct {
 	connection reconnector
 	begin      uint64
 	hosts      map[string]RolloutHost
-	eventTimes map[string]uint64 // for each host with a step, the latest event that it had received until then
+	eventTimes map[string]uint64 // Lamport time of each host's latest event, up to and including its step
 
 	first, present, replaced *secgossipv1.Value // values of the name at the start, now, and before storeValue
 }
@@ -128,7 +134,7 @@ func (r *rollout) listHosts(states ...string) []string {
 	})
 }
 
-// takeSteps takes steps until each live target has had a step.
+// takeSteps runs steps until the event has reached every live target.
 func (r *rollout) takeSteps(ctx context.Context) error {
 	size := cmp.Or(r.options.Hosts, 1)
 	if size < 1 || size > rpcauth.MaxEventNodes {
@@ -224,7 +230,8 @@ func (r *rollout) fireStep(ctx context.Context, nodes []string, deadline time.Ti
 	return event, err
 }
 
-// storeValue stores the value with the time of the start, so that a keeper refuses it if it stores a later value.
+// storeValue stores the value with the Lamport time of the rollout's start. A keeper therefore refuses the
+// value if another client has set a newer value meanwhile.
 func (r *rollout) storeValue(ctx context.Context) error {
 	if len(r.listHosts(StateDone)) == 0 {
 		return noHandlerError(r.request.Name)
@@ -243,7 +250,7 @@ func (r *rollout) storeValue(ctx context.Context) error {
 		return fmt.Errorf("the steps have succeeded, but the value could not be stored: %w", err)
 	}
 	if r.present, r.replaced = answer.GetValue(), answer.GetFormer(); len(r.present.GetText()) == 0 {
-		r.present = nil // the keeper knows of a later unset
+		r.present = nil // another client has unset the value meanwhile
 	}
 	if answer.GetAccepted() || r.isStoredByOther() {
 		return nil
@@ -251,5 +258,6 @@ func (r *rollout) storeValue(ctx context.Context) error {
 	return valueChangedError(r.request.Name)
 }
 
-// valueNumber returns the number of the rollout's value. It exceeds begin if the first value came from a wrong clock.
+// valueNumber returns the number of the rollout's value. The number exceeds r.begin only if a wrong clock
+// gave the previous value a higher number.
 func (r *rollout) valueNumber() uint64 { return max(r.begin, r.first.GetNumber()+1) }

@@ -25,13 +25,14 @@ import (
 // valueAnswers holds the answers to rpcauth.ValueQuery, by host.
 type valueAnswers map[string]*secgossipv1.ValueProgress
 
-// awaitTargets lists the targets and asks them about the name. If the only remaining targets count as alive and do not
-// answer, it waits for them. A stored value would otherwise start on all of them at once.
+// awaitTargets updates the targets, and returns their progress for the rollout's name. If all remaining
+// targets count as alive but do not answer, it waits for them. Otherwise they would all run the stored value
+// at the same time.
 func (r *rollout) awaitTargets(ctx context.Context) (answers valueAnswers, err error) {
 	for deadline := r.deadline(); ; {
 		begun := time.Now()
 		err = r.connection.repeat(ctx, deadline, func() (_ bool, err error) {
-			answers, err = r.survey(ctx)
+			answers, err = r.surveyTargets(ctx)
 			return len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateOff)) > 0, err
 		})
 		isSilent := len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateNoAnswer)) > 0
@@ -44,12 +45,12 @@ func (r *rollout) awaitTargets(ctx context.Context) (answers valueAnswers, err e
 	}
 }
 
-// maxSurveyAge is the duration of a survey above which its first answers may be outdated. A survey takes seconds while
-// a host has crashed and still counts as alive.
+// maxSurveyAge is how long surveyTargets may take before its first answers count as outdated. The call takes
+// seconds if a crashed host still counts as alive.
 const maxSurveyAge = 250 * time.Millisecond
 
-// hasLostNextHost reports whether a host of the next step no longer answers. A step on that host would stop the
-// rollout, although the host has ended before it received the event.
+// hasLostNextHost reports whether a host of the next step no longer answers. Without this check, a host that
+// went down before its step would stop the rollout.
 func (r *rollout) hasLostNextHost(ctx context.Context) bool {
 	next := r.listHosts(StateNotStarted)
 	if len(next) == 0 {
@@ -61,7 +62,8 @@ func (r *rollout) hasLostNextHost(ctx context.Context) bool {
 	return err == nil && len(missing) > 0
 }
 
-// presenceQuery returns a query that each live target acknowledges. The grant for an event allows it in all versions.
+// presenceQuery returns a query that each live target acknowledges. Agents of all versions accept this query
+// from a client that may fire events.
 func (r *rollout) presenceQuery() rpcauth.QueryRequest {
 	return rpcauth.QueryRequest{
 		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{outcome.StorageID()}), Ack: true,
@@ -69,8 +71,8 @@ func (r *rollout) presenceQuery() rpcauth.QueryRequest {
 	}
 }
 
-// survey updates the present value and the states of the targets that have had no step.
-func (r *rollout) survey(ctx context.Context) (valueAnswers, error) {
+// surveyTargets updates r.present, and the states of the targets that have had no step yet.
+func (r *rollout) surveyTargets(ctx context.Context) (valueAnswers, error) {
 	query := r.presenceQuery()
 	isLive := make(map[string]bool)
 	missing, err := r.client.Ask(ctx, query, QueryCallbacks{Replied: func(reply Reply) { isLive[reply.Node] = true }})
@@ -103,7 +105,7 @@ func (r *rollout) survey(ctx context.Context) (valueAnswers, error) {
 	return r.askAboutName(ctx, awaited)
 }
 
-// readValue updates the present value. It returns nil if the agent is too old for values, and none is to be stored.
+// readValue updates r.present. In FireRolling, it returns nil and no error if the agent is too old for values.
 func (r *rollout) readValue(ctx context.Context) (*secgossipv1.ListValuesResponse, error) {
 	listed, err := r.client.listValue(ctx, r.request.Name)
 	if err != nil && (r.isForValue || connect.CodeOf(err) != connect.CodeUnimplemented) {
@@ -116,7 +118,8 @@ func (r *rollout) readValue(ctx context.Context) (*secgossipv1.ListValuesRespons
 	return listed, nil
 }
 
-// askAboutName returns the answers of some hosts about the name, unless the payload cannot be the text of a value.
+// askAboutName returns the progress of nodes for the rollout's name. It sends no query if the payload is not
+// a valid text for a value.
 func (r *rollout) askAboutName(ctx context.Context, nodes []string) (valueAnswers, error) {
 	answers := make(valueAnswers)
 	if len(nodes) == 0 || !reconcile.IsText(r.request.Payload) {
@@ -147,7 +150,7 @@ func (r *rollout) hasValueChanged() bool {
 	return r.present.GetId() != r.first.GetId() && (r.present == nil || r.present.GetNumber() >= r.valueNumber())
 }
 
-// isStoredByOther reports whether a later value has the text that the rollout is to store. Hosts then run that value.
+// isStoredByOther reports whether another client has meanwhile stored the same text. Hosts then run that value.
 func (r *rollout) isStoredByOther() bool {
 	return r.isForValue && r.hasValueChanged() && bytes.Equal(r.present.GetText(), r.request.Payload)
 }

@@ -104,8 +104,7 @@ func finishEventsLocked(events []*pendingEvent, err error) {
 	}
 }
 
-// sendPending sends all queued events in a new goroutine. If the queue is empty, it releases the role of
-// sender.
+// sendPending sends all queued events in a new goroutine. If the queue is empty, it releases the role of sender.
 func (c *Client) sendPending() {
 	c.queue.mu.Lock()
 	defer c.queue.mu.Unlock()

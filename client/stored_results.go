@@ -7,14 +7,15 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// hasVanished reports whether a host reports no handler after it has reported a waiting handler, but no run.
-func (r HostResult) hasVanished(before HostResult) bool {
+// hasLostRun reports whether a host first reported a pending run, and now reports no handler without a
+// finished run.
+func (r HostResult) hasLostRun(before HostResult) bool {
 	return r.State == StateNoHandler && before.State == StateRunning && before.Runs == 0
 }
 
-// resolveVanished sets the results of the hosts for which hasVanished was true. An event also counts as waiting until
-// the host has matched it against its handlers. So only a host that does not store its results can have restarted.
-func (w *eventWait) resolveVanished(ctx context.Context, nodes map[string]bool) error {
+// resolveLostRuns sets the results of the hosts for which hasLostRun was true. A host that stores its results
+// on disk has no handler, and had not yet matched the event at first. Any other host counts as restarted.
+func (w *eventWait) resolveLostRuns(ctx context.Context, nodes map[string]bool) error {
 	if len(nodes) == 0 {
 		return nil
 	}

@@ -50,7 +50,7 @@ type HostProgress struct {
 	State   string    // "done", "running", "failed", "not run", "starting", "no handler", or a State constant
 	Reason  string    // why the state is "failed" or "not run"
 	NextRun time.Time // when a failed run is repeated; zero if that is not known
-	Text    []byte    // input of the latest successful run for this name, of a value or an event
+	Text    []byte    // input of the latest successful run for this name, from a value or an event
 	ValueID string    // id of the value that the host stores; empty if it is not known
 
 	// Failure is the reason why the latest run for this name has failed, or empty. FailedText is the input of that run.
@@ -75,8 +75,9 @@ func (c *Client) Unset(ctx context.Context, name string) (*secgossipv1.SetValueR
 	return answer, c.replaceErrorIfClosed(err)
 }
 
-// changeValue signs a request, and signs it again with a higher number if the keeper stores a later value. The value
-// is later than all events that the agent knows, also if the client's clock is slow. Otherwise hosts would skip it.
+// changeValue signs and sends a request. If the keeper has a newer value, it retries with a higher number.
+// The value's number exceeds the Lamport time of all events that the agent has seen, even if the client's
+// clock is slow. Otherwise hosts would skip the value.
 func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*secgossipv1.SetValueResponse, error) {
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)
@@ -91,7 +92,7 @@ func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*se
 		req.LTime = c.clock.reserveTimes(time.Now(), 1)
 		answer, isResent, err := c.sendValueRequest(ctx, req)
 		if isResent && err == nil && !answer.GetAccepted() {
-			// The later value may be a rollback of this value, and a new signature would undo it.
+			// The newer value may be a rollback of this value, and a retry would undo that rollback.
 			return nil, unknownOutcomeError("another client has changed the value since")
 		}
 		// A keeper refuses the agent's Lamport time if that time comes from a wrong clock.

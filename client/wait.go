@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// minResumedWait is the least time that hosts have to confirm an event after a change of the agent.
+// minResumedWait is the minimum time for hosts to confirm an event after the client has switched agents.
 const minResumedWait = time.Second
 
 // WaitOptions holds the options of WaitWith. The zero value selects the behavior of Wait.
@@ -52,9 +52,9 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit),
 	}
 	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
-		err = w.atAnyAgent(ctx, func(isResumed bool) error {
+		err = w.waitWithFailover(ctx, func(isResumed bool) error {
 			if isResumed {
-				// The lost agent may not have forwarded the event. If it has, the next agent refuses the copy.
+				// The lost agent may not have forwarded the event, so send it again. Agents refuse a duplicate.
 				request := &secgossipv1.FireEventRequest{Event: event.Signed}
 				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, request)
 				limit = max(time.Until(w.deadline), minResumedWait)
@@ -63,7 +63,7 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		})
 	}
 	if err == nil && !options.SkipHandlers {
-		err = w.atAnyAgent(ctx, func(bool) error { return w.awaitHandlers(ctx, outcome.ID(id)) })
+		err = w.waitWithFailover(ctx, func(bool) error { return w.awaitHandlers(ctx, outcome.ID(id)) })
 	}
 	if err != nil && ctx.Err() != nil {
 		err = ctx.Err()
@@ -82,8 +82,8 @@ type eventWait struct {
 	isForAllHosts bool // the targets of the event are unknown
 }
 
-// atAnyAgent calls wait. If the client has several agents, it calls wait again after the loss of an agent.
-func (w *eventWait) atAnyAgent(ctx context.Context, wait func(isResumed bool) error) error {
+// waitWithFailover calls wait. If the client has several agents, it calls wait again after the loss of an agent.
+func (w *eventWait) waitWithFailover(ctx context.Context, wait func(isResumed bool) error) error {
 	if w.client.failover == nil {
 		return wait(false)
 	}

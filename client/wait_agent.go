@@ -34,7 +34,8 @@ func (a waitAgent) Ask(ctx context.Context, q await.Question, onStart func([]str
 	return a.endWaitIfLost(err)
 }
 
-// endWaitIfLost makes the loss of one of several agents end await.Wait, so that a new wait begins at another agent.
+// endWaitIfLost makes await.Wait end if the agent is lost and other agents remain. The caller then waits at
+// another agent.
 func (a waitAgent) endWaitIfLost(err error) error {
 	if a.client.failover != nil && isConnectionLost(err) {
 		return fmt.Errorf("%w%.0w", err, io.EOF)

@@ -15,8 +15,8 @@ type handlerWait struct {
 	// doubtful holds the hosts that have newly reported no handler. An older agent may have answered before it matched
 	// the event to its handlers, so these hosts are asked once more.
 	doubtful   map[string]bool
-	vanished   map[string]bool // hosts for which hasVanished was true
-	unanswered map[string]bool // hosts that have left a query without a valid answer
+	lostRuns   map[string]bool // hosts for which hasLostRun was true
+	unanswered map[string]bool // hosts that gave no valid answer to a query
 
 	// programs holds the hosts that may be Go programs with an older library. It is nil until the members were listed.
 	programs map[string]bool
@@ -26,7 +26,7 @@ type handlerWait struct {
 func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 	tracker := &handlerWait{
 		eventWait: w,
-		doubtful:  make(map[string]bool), vanished: make(map[string]bool), unanswered: make(map[string]bool),
+		doubtful:  make(map[string]bool), lostRuns: make(map[string]bool), unanswered: make(map[string]bool),
 	}
 	if len(tracker.Pending()) == 0 && !w.isForAllHosts {
 		return nil
@@ -36,7 +36,7 @@ func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 	if err := await.Wait(ctx, agent, tracker, w.deadline); err != nil {
 		return err
 	}
-	return await.Poll(ctx, agent, tracker) // the report of a held answer has no counts
+	return await.Poll(ctx, agent, tracker) // fetch the current counts of the hosts that are still pending
 }
 
 func (w *handlerWait) isPending(node string) bool {
@@ -66,13 +66,13 @@ func (w *handlerWait) NoteReply(r Reply) bool {
 		before.State = StateRunning
 		delete(w.doubtful, r.Node)
 		w.setResult(before)
-	case resultOf(r.Node, counts[0]).hasVanished(before):
-		w.vanished[r.Node] = true
+	case resultOf(r.Node, counts[0]).hasLostRun(before):
+		w.lostRuns[r.Node] = true
 	default:
 		result := resultOf(r.Node, counts[0]).mergeEarlier(before)
 		w.doubtful[r.Node] = result.State != before.State &&
 			(result.State == StateNoHandler || result.State == StateRestarted)
-		delete(w.vanished, r.Node)
+		delete(w.lostRuns, r.Node)
 		w.setResult(result)
 	}
 	return true
@@ -102,11 +102,11 @@ func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
 
 // PrepareRound implements await.Tracker.
 func (w *handlerWait) PrepareRound(ctx context.Context) error {
-	err := w.resolveVanished(ctx, w.vanished)
-	for name := range w.vanished {
+	err := w.resolveLostRuns(ctx, w.lostRuns)
+	for name := range w.lostRuns {
 		w.doubtful[name] = w.hosts[name].State != StateRunning
 	}
-	clear(w.vanished)
+	clear(w.lostRuns)
 	return err
 }
 

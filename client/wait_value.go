@@ -84,25 +84,25 @@ func (c *Client) awaitHosts(ctx context.Context, value *secgossipv1.Value, deadl
 	w := &valueWait{client: c, value: value, hosts: make(map[string]HostProgress)}
 	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), LTime: value.GetNumber()}
 	err := await.Wait(ctx, waitAgent{c, query, value.GetName()}, w, deadline)
-	switch hasOldFailure := !w.firstFailure.IsZero() && time.Since(w.firstFailure) > maxFailureAge; {
+	switch hasOldFailure := !w.firstFailureAt.IsZero() && time.Since(w.firstFailureAt) > maxFailureAge; {
 	case errors.Is(err, ErrValueReplaced):
 		hosts, err := c.askProgress(ctx, value, replacedTimeout)
 		return hosts, cmp.Or(err, ErrValueReplaced)
 	case err != nil:
 		return nil, err
 	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure || w.lacksHost():
-		return c.Progress(ctx, value) // the report of a held answer has no details
+		return c.Progress(ctx, value) // the collected results may be incomplete or outdated
 	}
 	return slices.SortedFunc(maps.Values(w.hosts), compareProgress), nil
 }
 
 // valueWait implements await.Tracker for one call of WaitValue.
 type valueWait struct {
-	client       *Client
-	value        *secgossipv1.Value
-	hosts        map[string]HostProgress
-	firstFailure time.Time // when a host first reported a state that may still change
-	formerHosts  []string  // hosts that were absent at some time
+	client          *Client
+	value           *secgossipv1.Value
+	hosts           map[string]HostProgress
+	firstFailureAt  time.Time // when a host first reported "failed" or "not run"
+	onceAbsentHosts []string  // hosts that were absent at some time
 }
 
 // isBusy reports whether the state of the host will change soon.
@@ -127,8 +127,8 @@ func (w *valueWait) NoteReply(r Reply) bool {
 	if isValid && w.hosts[r.Node].isBusy() {
 		w.hosts[r.Node] = host
 		hasFailed := host.State == reconcile.StateFailed || host.State == reconcile.StateNotRun
-		if hasFailed && w.firstFailure.IsZero() {
-			w.firstFailure = time.Now()
+		if hasFailed && w.firstFailureAt.IsZero() {
+			w.firstFailureAt = time.Now()
 		}
 	}
 	return isValid
@@ -149,16 +149,16 @@ func (w *valueWait) NoteChange(ctx context.Context, c await.Change) error {
 	return w.applyChange(c, listed)
 }
 
-// lacksHost reports whether an absent host has lost its entry. The host has left, or the agent has yet to report its
-// return.
+// lacksHost reports whether a host that was absent is missing from w.hosts. That host has left, or the agent
+// has not yet reported its return.
 func (w *valueWait) lacksHost() bool {
-	return slices.ContainsFunc(w.formerHosts, func(name string) bool { return w.hosts[name].Node == "" })
+	return slices.ContainsFunc(w.onceAbsentHosts, func(name string) bool { return w.hosts[name].Node == "" })
 }
 
-// applyChange updates the hosts. The list may be newer than the change.
+// applyChange updates w.hosts from c and from listed, which may be newer than c.
 func (w *valueWait) applyChange(c await.Change, listed *secgossipv1.ListValuesResponse) error {
-	w.formerHosts = slices.Compact(slices.Sorted(slices.Values(
-		slices.Concat(w.formerHosts, c.Absent, listed.GetAbsentNodes()))))
+	w.onceAbsentHosts = slices.Compact(slices.Sorted(slices.Values(
+		slices.Concat(w.onceAbsentHosts, c.Absent, listed.GetAbsentNodes()))))
 	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.State == StateOff })
 	for _, name := range c.Absent {
 		delete(w.hosts, name)

@@ -35,18 +35,18 @@ func newAgentCmd(e *env) *cobra.Command {
 			if hint := home.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
 				badFile = &homedir.Problem{Err: badFile, Next: hint}
 			}
-			e.warnOfCopies(file)
+			e.warnOfBackupCopies(file)
 			doubts := errors.Join(file.CheckMisnamedFiles(), inFile.CheckFilters())
 			if !check && doubts != nil { // only warn, because earlier releases accepted these settings
 				e.warn(doubts.Error())
 				doubts = nil
 			}
-			serfValues, badTheirs := e.settingsOfSerf(home)
+			serfValues, badSerfFlags := e.settingsOfSerf(home)
 			// Command-line flags override the files, also after a reload.
 			flags = serfValues.Merge(flags)
 			all, badValues := inFile.Merge(flags).Parse()
 			// Report all mistakes at once, so that the user can fix them in one pass.
-			mistakes := errors.Join(badFile, doubts, badTags, badTheirs, badValues)
+			mistakes := errors.Join(badFile, doubts, badTags, badSerfFlags, badValues)
 			if check && (badFile == nil || isPartial) {
 				_, ignored := all.WithFolderHandlers(settings.ListFolder(home))
 				for _, file := range ignored {
@@ -70,7 +70,7 @@ func newAgentCmd(e *env) *cobra.Command {
 			}
 			reload := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
-				e.warnOfCopies(file)
+				e.warnOfBackupCopies(file)
 				all, badValues := inFile.Merge(flags).Parse()
 				return all, errors.Join(err, inFile.CheckFilters(), badValues)
 			}
@@ -122,8 +122,8 @@ func (e *env) settingsOfFlags(flags *pflag.FlagSet) (values settings.Values, err
 	return values, err
 }
 
-// warnOfCopies prints a warning for each settings file that is not read because its name looks like a backup copy.
-func (e *env) warnOfCopies(files *settings.Files) {
+// warnOfBackupCopies warns of each settings file that is ignored because its name looks like a backup copy.
+func (e *env) warnOfBackupCopies(files *settings.Files) {
 	for _, path := range files.ListIgnoredCopies() {
 		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")
 	}

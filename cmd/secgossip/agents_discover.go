@@ -27,8 +27,9 @@ const agentCheckTimeout = 5 * time.Second
 // keeperHosts holds the IP address of each keeper, by name.
 type keeperHosts map[string]string
 
-// addKeepersToNewClient gives the keepers that answer to the new client in a home. It does nothing if the client is for
-// the agent of its own host, or if the user has listed the agents. The client works anyway, so an error is a warning.
+// addKeepersToNewClient adds the reachable keepers to the agent list of a new client. It does nothing if the
+// client calls its local agent, or if the user has listed the agents. An error is only a warning, because the
+// client still works.
 func (e *env) addKeepersToNewClient(ctx context.Context, home homedir.Home, isIssuedHere bool) {
 	first := home.ClientRPCAddr()
 	if !home.HasClientAlone() || first == "" || first == defaultRPC || strings.Contains(e.rpcAddr, ",") {
@@ -72,7 +73,7 @@ func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
 	return keepers
 }
 
-// fetchKeepers returns the keepers that one of agents knows.
+// fetchKeepers asks the first reachable agent for the keepers.
 func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
 	agent, err := client.Open(string(home), joinAgents(agents, ","))
 	if err != nil {
@@ -93,7 +94,7 @@ func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []home
 // addKeepers adds the keepers that answer to the list in the home, and warns of the other keepers.
 func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHosts) error {
 	if len(keepers) > 1 && list.agents[0].Node == "" {
-		e.checkAgents(ctx, list.home, list.agents[:1]) // pins the node, so that it is not added again
+		e.checkAgents(ctx, list.home, list.agents[:1]) // stores the first agent's name, to avoid a duplicate
 		list.agents[0] = homedir.AgentAt(list.operator, list.agents[0].Addr)
 	}
 	_, port, _ := net.SplitHostPort(list.agents[0].Addr)
@@ -101,7 +102,7 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 	for _, name := range slices.Sorted(maps.Keys(keepers)) {
 		keeper, err := homedir.ParseAgent(name + "@" + net.JoinHostPort(keepers[name], port))
 		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
-		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // probably the first agent, by another address
+		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // this keeper is probably the first agent
 		hasRoom := len(list.agents)+len(candidates) < homedir.MaxClientAgents
 		isNew := !isOnlyNode && !slices.ContainsFunc(slices.Concat(list.agents, candidates), isListed)
 		if err == nil && hasRoom && isNew {
@@ -151,7 +152,7 @@ func (e *env) checkAgents(ctx context.Context, home homedir.Home, agents []homed
 	return results
 }
 
-// fetchTrust makes the only harmless call that every client may make.
+// fetchTrust calls FetchTrust, the only call without side effects that needs no grant.
 func (e *env) fetchTrust(ctx context.Context, agent secgossipv1connect.AgentServiceClient) (
 	*secgossipv1.FetchTrustResponse, error,
 ) {

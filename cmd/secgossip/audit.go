@@ -110,7 +110,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	}
 	head, err = audit.Read(dir.State(), by.Key, by.Cluster, each)
 	if chainErr, ok := errors.AsType[*audit.ChainError](err); ok {
-		err = brokenAudit(chainErr)
+		err = brokenAuditError(chainErr)
 	} else if errors.Is(err, fs.ErrPermission) {
 		err = &homedir.Problem{Err: err, Next: "run this as root, or as the agent's user"}
 	} else if err == nil && head.Number == 0 {
@@ -122,7 +122,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	return by.Name, head, err
 }
 
-func brokenAudit(chainErr *audit.ChainError) error {
+func brokenAuditError(chainErr *audit.ChainError) error {
 	return &homedir.Problem{
 		Err:  fmt.Errorf("the audit log is not as it was written: %w", chainErr),
 		Next: "inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a disk failure, or a change by root",
@@ -167,7 +167,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 			}
 			slices.Sort(view.Witnesses)
 			if chainErr := audit.CompareWithWitnesses(hashes, head.Number, witnessed); chainErr != nil {
-				return brokenAudit(chainErr)
+				return brokenAuditError(chainErr)
 			}
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)

@@ -147,7 +147,7 @@ func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.
 			view["missing"] = missing
 		}
 	}
-	// Later commands must call the restored host, not the host that --rpc-addr has named for the comparison.
+	// Later commands must call the restored host. --rpc-addr only named the host to compare settings with.
 	e.rpcAddr = ""
 	return e.printResult(view, e.withHints(func(w io.Writer) {
 		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",

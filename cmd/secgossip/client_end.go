@@ -7,9 +7,8 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
-// warnOfClientEnd prints a warning if the client expires soon, at most once for each command. The log of a CI job then
-// shows the end of its secret. A command cannot distinguish a laptop from a job that discards the renewal, so the
-// warning also appears if the client is about to be renewed.
+// warnOfClientEnd warns once per command if the client expires soon, so that the log of a CI job shows the
+// expiry. It also warns if a renewal is due, because a CI job may discard the renewed files.
 func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	isEnding, isRenewable := homedir.IsClientEnding(c, now)
 	if !isEnding || e.hasWarnedOfEnd {

@@ -14,8 +14,8 @@ import (
 // offers no names and prints no error.
 const completionTimeout = time.Second
 
-// completer is a function that returns candidates for shell completion. A tab separates a candidate from its
-// description.
+// completer is a function that returns candidates for shell completion. A tab separates a candidate
+// from its description.
 type completer func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective)
 
 // completeFrom returns a completer that offers the results of list and no file names.
@@ -36,8 +36,7 @@ func (e *env) completeMembers(count int, statuses ...string) completer {
 	})
 }
 
-// completeRevocable completes the arguments of evict and ban: an optional kind, then the name of a node or
-// client.
+// completeRevocable completes the arguments of evict and ban: an optional kind, then the name of a node or client.
 func (e *env) completeRevocable() completer {
 	return completeFrom(func(args []string) []string {
 		switch {
@@ -116,8 +115,7 @@ func (e *env) listClientNames() (names []string) {
 	return names
 }
 
-// callForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no
-// names.
+// callForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no names.
 func (e *env) callForCompletion(f func(ctx context.Context, s *session) error) {
 	e.timeout = completionTimeout
 	_ = e.callWith(context.Background(), e.connectWithSocket, f)

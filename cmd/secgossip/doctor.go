@@ -72,8 +72,7 @@ func (v doctorView) asError() error {
 	return fmt.Errorf("%d problems were found", len(v.Findings))
 }
 
-// examine checks the home, checks this host unless the home has only a client, and asks the agent for its
-// problems.
+// examine checks the home, checks this host unless the home has only a client, and asks the agent for its problems.
 func (e *env) examine(ctx context.Context) (doctorView, error) {
 	view := doctorView{Findings: []doctor.Finding{}, Notes: []doctor.Finding{}, Reach: []doctor.ProbeReport{}}
 	if e.isHandlerWithoutClient() {
@@ -102,10 +101,10 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 // checkHomeAccess returns an error if the home belongs to another user, or if the user has added or forgotten sudo.
 func (e *env) checkHomeAccess(at homedir.Home) error {
 	_, err := at.ReadFiles(at.DefaultStateDir())
-	sudoUser, theirs := e.findSudoUser()
+	sudoUser, sudoUserHome := e.findSudoUser()
 	switch {
-	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && theirs != "":
-		return &homedir.Problem{Err: err, Next: describeClientOfUser(sudoUser, theirs)}
+	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && sudoUserHome != "":
+		return &homedir.Problem{Err: err, Next: describeClientOfUser(sudoUser, sudoUserHome)}
 	case errors.Is(err, fs.ErrPermission):
 		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %s is another user's", errForbidden, at),
@@ -197,7 +196,7 @@ func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorV
 	}
 }
 
-// hasFinding reports whether the check of the home has found a problem that the agent reports, too.
+// hasFinding reports whether the local checks have already found a problem that the agent reports.
 func (v doctorView) hasFinding(problem doctor.Finding) bool {
 	return slices.ContainsFunc(v.Findings, func(f doctor.Finding) bool { return f.Description == problem.Description })
 }

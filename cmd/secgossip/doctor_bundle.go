@@ -29,7 +29,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	if err != nil {
 		return err
 	}
-	if err := writeNew(path, string(text)+"\n", 0o600); err != nil {
+	if err := writeNewFile(path, string(text)+"\n", 0o600); err != nil {
 		return err
 	}
 	e.recordChange("%s was written", path)

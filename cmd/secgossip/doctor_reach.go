@@ -34,8 +34,8 @@ func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
 	return all
 }
 
-// wayText maps the route between two members to its symbol in the reachability table.
-var wayText = map[string]string{"udp": "ok", "stream": "tcp", "none": "NO", "": "?"}
+// routeSymbols maps the route between two members to its symbol in the reachability table.
+var routeSymbols = map[string]string{"udp": "ok", "stream": "tcp", "none": "NO", "": "?"}
 
 // maxNameWidth limits node names in the reachability table, so that 13 nodes fit into 80 columns.
 const maxNameWidth = 20
@@ -58,7 +58,7 @@ func describeReach(w io.Writer, all []doctor.ProbeReport) {
 			if i == j {
 				row = append(row, "-")
 			} else {
-				row = append(row, wayText[from.Ways[to.Node]])
+				row = append(row, routeSymbols[from.Ways[to.Node]])
 			}
 		}
 		rows = append(rows, row)

@@ -14,7 +14,7 @@ import (
 // sandboxNotes returns a note for each sandbox layer that some handler lacks.
 func sandboxNotes(info *secgossipv1.GetInfoResponse) (notes []doctor.Finding) {
 	missing := info.GetMissingLayers()
-	if entries := info.GetSections()["sandbox"].GetValues(); len(missing) == 0 { // an older agent sends only these
+	if entries := info.GetSections()["sandbox"].GetValues(); len(missing) == 0 { // fallback for an older agent
 		for _, key := range slices.Sorted(maps.Keys(entries)) {
 			if cause, fix, ok := problem.ParseOlderLayer(entries[key]); ok {
 				_, name, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"

@@ -87,8 +87,8 @@ func (e *env) installPacked(ctx context.Context, home homedir.Home, p *homedir.P
 		}))
 }
 
-// settingsOfPacked returns the settings from the flags, and the settings that p suggests. Flags and the home's
-// files take precedence. A member has joined already, so it needs no addresses and keeps its profile.
+// settingsOfPacked returns the initial settings for p. Flags and existing settings override the suggestions
+// in p. An existing member needs no join addresses, and keeps its profile.
 func (e *env) settingsOfPacked(home homedir.Home, p *homedir.Packed, flags *enrollFlags) settings.InitialConfig {
 	first := flags.first
 	if own, _ := settings.ReadAdvertise(home); len(own) == 0 && len(first.Advertise) == 0 {

@@ -136,8 +136,7 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 	return filters, nil
 }
 
-// fireAndShow fires an event and prints its ID. With --wait, it also waits for the hosts and prints their
-// results.
+// fireAndShow fires an event and prints its ID. With --wait, it also waits for the hosts and prints their results.
 func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequest, wait eventWait) error {
 	if s.isNearby && wait.limit == 0 && len(req.Nodes)+len(req.Tags) == 0 {
 		s.ExpectOnlyEvents()

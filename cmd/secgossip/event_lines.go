@@ -90,8 +90,7 @@ func (e *env) printLineErrorHint(first error) error {
 	return errors.Join(errReported, first)
 }
 
-// readEvents parses lines of the form "NAME PAYLOAD" and sends them to the channel. It skips blank lines and
-// comments.
+// readEvents parses lines of the form "NAME PAYLOAD" and sends them to the channel. It skips blank lines and comments.
 func readEvents(ctx context.Context, from *textfile.LineReader, req rpcauth.EventRequest, to chan<- eventLine) error {
 	for {
 		text, err := from.Next()

@@ -25,7 +25,7 @@ type invitedView struct {
 	// keepers that did not report their enrollments
 	SilentKeepers []string `json:"silent_keepers,omitempty"`
 
-	isKindUnknown bool // the agent revoked a kind of which it knows no identity with this name
+	isKindUnknown bool // the agent has no identity with this name and kind
 }
 
 type enrollmentView struct {
@@ -104,8 +104,7 @@ func (e *env) revokeName(
 }
 
 // revokeSigned sends the agent a host's revocations, which the root key has signed. Unless host is true or the verb
-// is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that
-// client.
+// is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that client.
 func (e *env) revokeSigned(
 	ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool,
 ) error {

@@ -11,13 +11,13 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A keeper signs the revocation of any name, because another keeper may have issued that name. A typing error would
-// leave the intended identity valid, so the result marks an unknown name.
+// A keeper revokes any name, because another keeper may have issued that name. After a typo, the intended
+// identity would stay valid. The functions in this file therefore warn of unknown names.
 
 const unknownNodeWarning = "no node %s has been a member here. " +
 	"If it enrolled and was never started, it is locked out now"
 
-// markUnknown records that the name is unknown. format is the warning, with one verb for the name.
+// markUnknown records that the name is unknown. format is the warning, with a placeholder for the name.
 func (view *revokedView) markUnknown(format, name string) {
 	view.IsUnknown, view.unknownWarning = true, fmt.Sprintf(format, safeText(name))
 }

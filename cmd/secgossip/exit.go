@@ -33,16 +33,15 @@ var (
 	errUnreachable = errors.New("agent unreachable")
 	// errStopped is returned if the agent stops before its answer is complete.
 	errStopped = errors.New("agent stopped")
-	// errForbidden is returned if the caller lacks permission, for example if the agent rejects the client's
-	// certificate.
+	// errForbidden is returned if the caller lacks permission, for example if the agent rejects
+	// the client's certificate.
 	errForbidden = errors.New("not permitted")
 	// errNotReached is returned if some nodes were not reached.
 	errNotReached = errors.New("some nodes were not reached")
 	// errUnanswered is returned if some nodes received a query but did not answer it, or have not completed the
 	// value of `set --wait`.
 	errUnanswered = errors.New("some nodes did not answer")
-	// errIssuerAccepted is returned if some members still accept certificates from the CA of an evicted
-	// keeper.
+	// errIssuerAccepted is returned if some members still accept certificates from the CA of an evicted keeper.
 	errIssuerAccepted = errors.New("some members go on to accept what its issuing CA signs")
 	// errMembersTooOld is returned if some members are too old to apply a trust list, which names the hosts that
 	// stay trusted after a theft.
@@ -126,8 +125,7 @@ func hintsOf(err error) (hints []string) {
 	return hints
 }
 
-// hintOf returns the hints of err, one per line. For a permission error without a hint, it returns a general
-// hint.
+// hintOf returns the hints of err, one per line. For a permission error without a hint, it returns a general hint.
 func hintOf(err error) string {
 	if hints := hintsOf(err); len(hints) > 0 {
 		return strings.Join(hints, "\n")

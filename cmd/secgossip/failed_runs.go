@@ -33,13 +33,11 @@ const (
 	maxFailingHosts = 8
 	// maxFailedRunsPerHost limits the failed runs that are shown for each host.
 	maxFailedRunsPerHost = 4
-	// runsMinorVersion is the first minor version of the gossip protocol in which nodes forward
-	// rpcauth.RunsQuery.
+	// runsMinorVersion is the first minor version of the gossip protocol in which nodes forward rpcauth.RunsQuery.
 	runsMinorVersion = 8
 )
 
-// pollFailedRuns updates the output of failed handlers in the view whenever the agent's handler problems
-// change.
+// pollFailedRuns updates the output of failed handlers in the view whenever the agent's handler problems change.
 func (w *watcher) pollFailedRuns(ctx context.Context) {
 	if w.session.operator != nil && !w.session.isGranted(rpcauth.Monitor) {
 		return // the agent would refuse and audit every attempt
@@ -105,8 +103,7 @@ func (s *session) failingRuns(ctx context.Context, view clusterView, hosts []str
 	return mergeFailedRuns(all), nil
 }
 
-// mergeFailedRuns sorts runs, newest first, and merges runs that have the same event, result, output and
-// notes.
+// mergeFailedRuns sorts runs, newest first, and merges runs that have the same event, result, output and notes.
 func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	slices.SortFunc(runs, func(a, b failingRun) int {
 		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Nodes[0], b.Nodes[0]))

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
-// clusterCommands lists the commands for which any agent is as good as the first. All other commands concern one host.
+// clusterCommands lists the commands that may use any agent of the client. All other commands concern one host.
 var clusterCommands = []string{
 	"ban", "event", "evict", "force-leave", "get", "handlers outcome", "invite", "keys rotate", "keys status",
 	"members", "pki list", "query", "set", "status", "stream", "top", "ui", "unban", "unset",
@@ -43,18 +43,18 @@ func firstAgentOf(list string) string {
 	return first
 }
 
-// reportSkippedAgents makes a session with several agents name each agent that it skips on stderr.
+// reportSkippedAgents makes the session print a warning whenever it skips one of its agents.
 func (e *env) reportSkippedAgents(s *session) {
 	if s.failover, _ = s.AgentServiceClient.(*rpc.Failover); s.failover == nil {
 		return
 	}
-	s.failover.CanInspectAnyHost = true // a command for the cluster shows the view of the agent that it uses
+	s.failover.CanInspectAnyHost = true // cluster commands may show the view of any agent
 	s.failover.OnSkip = func(agent string, reason error) {
 		e.warn(fmt.Sprintf("skipped the agent %s: %s", safeText(agent), describeAgentError(reason)))
 	}
 }
 
-// describeAgentError returns the reason why an agent has not served a call, without its address.
+// describeAgentError returns the reason for a failed call, without the agent's address.
 func describeAgentError(err error) string { return safeText(rpc.ErrorText(rootCause(err))) }
 
 // agentLabel returns the address of the agent in use, for error messages.

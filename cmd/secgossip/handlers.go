@@ -248,8 +248,8 @@ func viewOfRun(r *secgossipv1.Run) runView {
 	}
 }
 
-// removedHandler is the number that package handler reports for a handler that a reload has removed.
-const removedHandler = 1024
+// removedHandlerNumber is the number that package handler reports for a handler that a reload has removed.
+const removedHandlerNumber = 1024
 
 // eventText returns the event of the run in filter syntax, such as "user:deploy".
 func (v runView) eventText() string {
@@ -270,7 +270,7 @@ func (v runView) resultText() string {
 // showRun prints a summary line for a run, followed by its output.
 func showRun(w io.Writer, v runView) {
 	label := fmt.Sprintf("handler %d", v.Handler)
-	if v.Handler == removedHandler {
+	if v.Handler == removedHandlerNumber {
 		label = "removed handler"
 	}
 	fmt.Fprintf(w, "%s  %s  %s  %s",
@@ -348,8 +348,8 @@ func newReloadCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// reloadTime limits `reload --service`. It is shorter than systemd's default timeout for a reload.
-const reloadTime = 80 * time.Second
+// reloadTimeout limits `reload --service`. It is shorter than systemd's default timeout for a reload.
+const reloadTimeout = 80 * time.Second
 
 // reloadService reloads the agent whose process ID systemd passes in $MAINPID.
 func (e *env) reloadService(ctx context.Context) error {
@@ -357,7 +357,7 @@ func (e *env) reloadService(ctx context.Context) error {
 	if err != nil || pid <= 1 {
 		return fmt.Errorf("%w: --service is for ExecReload= of a systemd unit, which sets $MAINPID", errUsage)
 	}
-	ctx, cancel := context.WithTimeout(ctx, reloadTime)
+	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
 	out, err := agent.ReloadBySignal(ctx, pid)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // ownSocket returns the socket of the home's agent if the user may open it and has named no other agent. Otherwise it
 // returns an empty string. A call through the socket needs half the time of a call by TLS.
 func (e *env) ownSocket() string {
-	if e.rpcAddr != "" || os.Getenv(serfAddrVariable) != "" || e.timeout <= 0 { // connect reports a wrong timeout
+	if e.rpcAddr != "" || os.Getenv(serfAddrVariable) != "" || e.timeout <= 0 { // e.connect reports an invalid timeout
 		return ""
 	}
 	home, err := e.home()

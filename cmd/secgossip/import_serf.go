@@ -86,7 +86,7 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 			return err
 		}
 	}
-	if err := writeNew(view.File, text, 0o644); err != nil {
+	if err := writeNewFile(view.File, text, 0o644); err != nil {
 		return err
 	}
 	e.recordChange("%s was written", view.File)
@@ -102,8 +102,8 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 	})
 }
 
-// writeNew creates a file with the given text. It returns an error if the file exists.
-func writeNew(path, text string, mode fs.FileMode) error {
+// writeNewFile creates a file with the given text. It returns an error if the file exists.
+func writeNewFile(path, text string, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
 		return &homedir.Problem{

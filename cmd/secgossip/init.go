@@ -42,7 +42,7 @@ func newInitCmd(e *env) *cobra.Command {
 				first.RPCAddr = e.rpcAddr
 			}
 			if e.rpcAddr == "" && settings.RPCAddrOf(home) != "" {
-				req.RPCAddr = "" // the operator's client follows the settings
+				req.RPCAddr = "" // the operator's client uses the address in the settings
 			}
 			if req.Config, err = first.MarshalFor(home); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)

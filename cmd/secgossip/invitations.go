@@ -89,8 +89,8 @@ func showClosedInvitations(w io.Writer, closed []openInvitationView) {
 	}
 }
 
-// listInvitations prints the invitations that can still be used at a keeper, and the invitations that a revocation has
-// closed.
+// listInvitations prints the invitations that can still be used at a keeper, and the invitations that a
+// revocation has closed.
 func (e *env) listInvitations(ctx context.Context, s *session) error {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	if err != nil {

@@ -128,8 +128,7 @@ type invitationView struct {
 	addresses []netip.AddrPort // addresses of the keeper
 }
 
-// printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused
-// names.
+// printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused names.
 func (e *env) printInvitations(
 	ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration,
 ) error {

@@ -9,16 +9,17 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// These constants are the highest field number of each API message that its view type covers. The view types
-// keep the released JSON names and order.
+// These constants hold the highest protobuf field number that each view type covers. The view types preserve
+// the released names and order of JSON fields.
 const (
 	lastHandlerField protoreflect.FieldNumber = 15
 	lastRunField     protoreflect.FieldNumber = 17
 	lastMemberField  protoreflect.FieldNumber = 17
 )
 
-// record is the JSON form of an API message: the fields of its view, followed by any newer fields of the
-// message. A new field therefore appears in the output as soon as agent.proto declares it.
+// record encodes an API message as JSON. It writes the view first, and then each set field of the message
+// whose number exceeds lastField. A new field in agent.proto therefore appears in the output without a change
+// to the view.
 type record struct {
 	view      any
 	message   protoreflect.Message

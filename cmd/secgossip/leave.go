@@ -49,8 +49,8 @@ func (e *env) connectToLeave() (*session, error) {
 	return e.connectToHost(e.hostSocket()), nil
 }
 
-// listMembersIfCutOff returns the failed members if the agent reaches no member, because then no host learns that the
-// agent leaves. It returns nil if the client may not list the members.
+// listMembersIfCutOff returns the failed members if the agent reaches no other member. No host would then
+// notice that the agent leaves. It returns nil if the client may not list the members.
 func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 	if s.operator != nil && !s.isGranted(rpcauth.MembersRead) {
 		return nil

@@ -179,8 +179,7 @@ func sinceText(m *secgossipv1.Member) string {
 	return m.GetSince().AsTime().UTC().Format(time.RFC3339)
 }
 
-// statusText returns the status of a member, plus its state if that adds information, as in "left (expected
-// back)".
+// statusText returns a member's status, plus its state if that adds information: "left (expected back)".
 func statusText(v memberView) string {
 	switch v.State {
 	case "away":

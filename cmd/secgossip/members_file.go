@@ -38,7 +38,7 @@ func (e *env) updateListFile(path, text, then string) error {
 	}
 	if !isPending {
 		switch err := disk.WriteNew(marker, nil, 0o644); {
-		case isFolderClosed(err):
+		case isFolderUnwritable(err):
 			marker = "" // the file itself may be writable
 		case err != nil:
 			return err
@@ -83,8 +83,7 @@ func removeIfExists(path string) error {
 const maxLinks = 40
 
 // followOwnLinks resolves the symbolic links at path and returns the target, which need not exist. It refuses
-// a link that belongs to neither root nor the caller, because its owner could make the caller overwrite any
-// file.
+// a link that belongs to neither root nor the caller, because its owner could make the caller overwrite any file.
 func followOwnLinks(path string) (string, error) {
 	for range maxLinks {
 		info, err := os.Lstat(path)

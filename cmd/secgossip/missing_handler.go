@@ -44,8 +44,8 @@ func (s *session) askAboutName(ctx context.Context, name string, take func(strin
 	}})
 }
 
-// explainMissingHandlers prints why some of the hosts that a command has awaited had no handler for name. It
-// reports whether all hosts lack the handler, and it has printed a reason.
+// explainMissingHandlers prints why the hosts in without have no handler for name. hosts is the number of all
+// targets. The result is true if no target has a handler and a reason was printed.
 func (e *env) explainMissingHandlers(ctx context.Context, s *session, name string, hosts int, without []string) bool {
 	if len(without) == 0 {
 		return false
@@ -119,7 +119,7 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	hostsByText := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		for _, file := range search[node].GetUnusedFiles() {
-			fix := problem.AddHostLabels(safeText(file.GetFix()), nil) // the flags of this command do not apply there
+			fix := problem.AddHostLabels(safeText(file.GetFix()), nil) // omit local flags: the fix is for other hosts
 			text := safeText(file.GetReason()) + "; fix there: " + fix
 			hostsByText[text] = append(hostsByText[text], safeText(node))
 		}
@@ -131,7 +131,7 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	return len(texts) > 0
 }
 
-// findSimilarName returns a name that has a handler and resembles the name in question, or "" if there is none.
+// findSimilarName returns a handled name that resembles the requested name, or "" if there is none.
 func (search handlerSearch) findSimilarName() string {
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		if similar := search[node].GetSimilarName(); similar != "" {

@@ -129,7 +129,7 @@ func (s *session) queryOutcomes(
 	return all, missing, err
 }
 
-// missingHostPause is the pause between two queries while only hosts that do not answer are outstanding.
+// missingHostPause is the pause between two queries if only silent hosts remain.
 const missingHostPause = time.Second
 
 // outcomeTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
@@ -212,8 +212,7 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 // hostProblems collects the problems of an event, each with its hosts and a hint.
 type hostProblems struct{ texts, hints []string }
 
-// add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node
-// names.
+// add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node names.
 func (p *hostProblems) add(text string, nodes []string, next string) bool {
 	if len(nodes) > 0 {
 		p.texts, p.hints = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", "))), append(p.hints, next)

@@ -131,8 +131,7 @@ func readUntilCanceled[T any](ctx context.Context, read func() (T, error)) (T, e
 	}
 }
 
-// contextReader is a reader that fails when its context ends, even if a read from a pipe or terminal is
-// blocked.
+// contextReader is a reader that fails when its context ends, even if a read from a pipe or terminal is blocked.
 type contextReader struct {
 	ctx context.Context
 	io.Reader

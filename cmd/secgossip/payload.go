@@ -96,7 +96,7 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 			cmd.CommandPath(), name, first),
 	}
 	special := flag != nil && flag.Name != "help" && cmd.InheritedFlags().Lookup(flag.Name) == nil
-	if special && takesNext(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) ||
+	if special && takesNextArg(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) ||
 		len(args) == 1 && first == "--" {
 		return nil, either
 	}
@@ -105,7 +105,7 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 		return nil, cmd.FlagErrorFunc()(cmd, err)
 	}
 	payload := cmd.Flags().Args()
-	if special && !takesNext(flag, first) && len(payload) == 0 {
+	if special && !takesNextArg(flag, first) && len(payload) == 0 {
 		return nil, either
 	}
 	if help, err := cmd.Flags().GetBool("help"); err == nil && help {
@@ -132,7 +132,7 @@ func flagOf(cmd *cobra.Command, arg string) *pflag.Flag {
 	return nil
 }
 
-// takesNext reports whether the flag in arg takes the next argument as its value.
-func takesNext(flag *pflag.Flag, arg string) bool {
+// takesNextArg reports whether the flag in arg takes the next argument as its value.
+func takesNextArg(flag *pflag.Flag, arg string) bool {
 	return flag.NoOptDefVal == "" && !strings.Contains(arg, "=")
 }

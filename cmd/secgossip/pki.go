@@ -37,7 +37,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
-			order := homedir.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
+			order := homedir.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlistedClient}
 			if err := checkLifetime(life); err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			default:
 				return fmt.Errorf("%w: --role %q: the only role is keeper", errUsage, role)
 			}
-			if len(grants) == 0 && order.Keeper && out == toPipe {
+			if len(grants) == 0 && order.Keeper && out == stdoutPath {
 				grants = []string{"admin"} // a keeper can issue such a client to itself anyway
 			}
 			if len(grants) > 0 {
@@ -59,7 +59,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 					return err
 				}
 			}
-			if err := e.checkOut(out); err != nil {
+			if err := e.checkOutFlag(out); err != nil {
 				return err
 			}
 			seeds, err := settings.ReadAdvertise(home)
@@ -82,7 +82,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 				})
 			}
 			holder := home.Holder(order.StateDir, order.Name, time.Now())
-			if out == toPipe {
+			if out == stdoutPath {
 				if holder != "" {
 					e.warn(fmt.Sprintf("node %s exists: %s. If another host gets the new identity, the existing host "+
 						"is locked out", order.Name, safeText(holder)))
@@ -114,7 +114,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
 	flags.StringVar(&passphraseFile, "passphrase-file", "",
 		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
-	rootFileFlag(cmd, &rootFile)
+	addRootFileFlag(cmd, &rootFile)
 	return cmd
 }
 
@@ -138,7 +138,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.ClientOrder{
-				Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted,
+				Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(),
+				OnUnlisted: e.warnOfUnlistedClient,
 			}
 			if err := checkLifetime(life); err != nil {
 				return err
@@ -152,7 +153,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if order.Grants, err = parseGrants(grants, order.Name); err != nil {
 				return err
 			}
-			if err := e.checkOut(out); err != nil {
+			if err := e.checkOutFlag(out); err != nil {
 				return err
 			}
 			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
@@ -171,7 +172,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 				}
 				return err
 			}
-			if out == toPipe {
+			if out == stdoutPath {
 				err = e.pipeClient(issue)
 			} else {
 				err = issue(homedir.Home(out))
@@ -183,7 +184,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 				e.warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only by their tokens: evict the older client, or use another name",
 					order.Name, formatDate(former)))
 			}
-			if out == toPipe {
+			if out == stdoutPath {
 				return nil
 			}
 			e.recordChange("the home of client %s was made in %s", order.Name, out)
@@ -201,16 +202,16 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		"let the client expire after this `DURATION`; without this flag, it is renewed")
 	flags.StringVar(&passphraseFile, "passphrase-file", "",
 		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
-	rootFileFlag(cmd, &rootFile)
+	addRootFileFlag(cmd, &rootFile)
 	return cmd
 }
 
-// warnOfUnlisted warns that a new client could not be recorded for `pki list`.
-func (e *env) warnOfUnlisted(err error) {
+// warnOfUnlistedClient warns that a new client could not be recorded for `pki list`.
+func (e *env) warnOfUnlistedClient(err error) {
 	e.warn(fmt.Sprintf("`secgossip pki list` will not show this client: %v", err))
 }
 
-func needOut(out string) error {
+func requireOutFlag(out string) error {
 	if out == "" {
 		return fmt.Errorf("%w: --out is missing", errUsage)
 	}

@@ -36,7 +36,7 @@ func newInspectCmd(e *env) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%q: %w", args[0], err)
 			}
-			e.warnOfRenewed(args[0], content)
+			e.warnOfRenewedFile(args[0], content)
 			return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) {
 				for i, v := range views {
 					if i > 0 {
@@ -49,9 +49,9 @@ func newInspectCmd(e *env) *cobra.Command {
 	}
 }
 
-// warnOfRenewed warns if the agent uses a renewed version of the inspected file. The agent stores renewed
+// warnOfRenewedFile warns if the agent uses a renewed version of the inspected file. The agent stores renewed
 // files in its state directory.
-func (e *env) warnOfRenewed(path string, content []byte) {
+func (e *env) warnOfRenewedFile(path string, content []byte) {
 	path, err := filepath.Abs(path)
 	name := filepath.Base(path)
 	if err != nil || name != "node.crt" && name != "node.cred" {
@@ -106,8 +106,7 @@ var (
 	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
 )
 
-// inspect parses a credential, a token or certificates, and returns their identities. It does not verify
-// them.
+// inspect parses a credential, a token or certificates, and returns their identities. It does not verify them.
 func inspect(content []byte, now time.Time) ([]identityView, error) {
 	if c, err := pki.InspectCredential(content); err == nil {
 		v := identityView{

@@ -13,15 +13,15 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
-// toPipe is the value of --out that writes the new home to stdout, for `secgossip enroll`.
-const toPipe = "-"
+// stdoutPath is the value of --out that writes the new home to stdout, for `secgossip enroll`.
+const stdoutPath = "-"
 
-// checkOut returns a usage error if --out is missing, or if it would show private keys on a terminal.
-func (e *env) checkOut(out string) error {
+// checkOutFlag returns a usage error if --out is missing, or if it would show private keys on a terminal.
+func (e *env) checkOutFlag(out string) error {
 	_, isTerminal := terminalOf(e.stdout)
 	switch {
-	case out != toPipe:
-		return needOut(out)
+	case out != stdoutPath:
+		return requireOutFlag(out)
 	case e.json:
 		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", errUsage)
 	case isTerminal:
@@ -56,7 +56,7 @@ func (e *env) writePacked(p *homedir.Packed) error {
 func (e *env) pipeNode(ctx context.Context, home homedir.Home, name string, first settings.InitialConfig,
 	issue func(target homedir.Home) error,
 ) error {
-	// Members prefer a new key only if its certificate begins in a later second than the previous certificate.
+	// Wait for the next second. Members prefer a new key only if its certificate begins after the old certificate.
 	if !retry.Sleep(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second))) {
 		return homedir.ErrInterrupted
 	}
@@ -66,7 +66,7 @@ func (e *env) pipeNode(ctx context.Context, home homedir.Home, name string, firs
 	}
 	defer p.Wipe()
 	p.Advertise, p.Join, p.Profile = first.Advertise, first.RetryJoin, settings.ProfileOf(home)
-	if live := e.liveAddresses(ctx, name); len(live) > 0 { // these have ports, and work while this host is down
+	if live := e.liveAddresses(ctx, name); len(live) > 0 { // usable even while this host is down
 		p.Join = live
 	}
 	return e.writePacked(p)

@@ -54,8 +54,8 @@ func newMoveRootCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// rootFileFlag adds the flag --root-file, whose value is the file argument of withRoot.
-func rootFileFlag(cmd *cobra.Command, file *string) {
+// addRootFileFlag adds the flag --root-file, whose value is the file argument of withRoot.
+func addRootFileFlag(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "root-file", "", "read the root key from the backup `FILE` (default: from the home)")
 }
 

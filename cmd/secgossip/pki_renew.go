@@ -43,6 +43,6 @@ func newRenewCmd(e *env) *cobra.Command {
 	unlockFlags(cmd, &unlock)
 	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "",
 		"read the root key's passphrase from `FILE`, - for stdin")
-	rootFileFlag(cmd, &rootFile)
+	addRootFileFlag(cmd, &rootFile)
 	return cmd
 }

@@ -33,7 +33,7 @@ type rootRotation struct {
 	skippedNodes                     []string
 	// nodes in the agent's state files, even if not seen since its start
 	knownNodes []string
-	// for each member that may be an older Go program, the queries that it has only acknowledged
+	// for each possibly older Go program, the number of queries without an answer
 	programs  map[string]int
 	stageText string // progress to report if the command is interrupted
 }
@@ -77,7 +77,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "",
 		"read the old root key's passphrase from `FILE`, - for stdin")
-	rootFileFlag(cmd, &r.rootFile)
+	addRootFileFlag(cmd, &r.rootFile)
 	r.newPassphrase.addFlags(cmd.Flags(), "new-passphrase-file", "read the new root key's passphrase from `FILE`")
 	e.addLongTimeout(cmd)
 	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show the progress of each member")
@@ -208,8 +208,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 }
 
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
-// one of the states. It returns all members, and the names of the members that are still missing at the
-// deadline.
+// one of the states. It returns all members, and the names of the members that are still missing at the deadline.
 func (r *rootRotation) awaitStates(
 	ctx context.Context, s *session, next *homedir.Succession, progress *progress, deadline time.Time, states ...string,
 ) ([]rootMember, []string, error) {

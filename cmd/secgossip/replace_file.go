@@ -17,10 +17,10 @@ import (
 func (e *env) replaceFile(path string, content []byte) error {
 	old, err := os.Lstat(path)
 	if err != nil || !old.Mode().IsRegular() {
-		return e.renameDraft(path, nil, content)
+		return e.replaceByRename(path, nil, content)
 	}
-	err = e.renameDraft(path, old, content)
-	if !errors.Is(err, syscall.EBUSY) && !isFolderClosed(err) {
+	err = e.replaceByRename(path, old, content)
+	if !errors.Is(err, syscall.EBUSY) && !isFolderUnwritable(err) {
 		return err
 	}
 	file, openErr := os.OpenFile(path, os.O_RDWR, 0)
@@ -30,14 +30,14 @@ func (e *env) replaceFile(path string, content []byte) error {
 	return errors.Join(overwriteFile(file, old, content), file.Close())
 }
 
-// isFolderClosed reports whether err means that the caller may not create files in a folder.
-func isFolderClosed(err error) bool {
+// isFolderUnwritable reports whether err means that the caller may not create files in a folder.
+func isFolderUnwritable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// renameDraft writes a temporary file and renames it to path. If old is not nil, the new file gets the mode, owner,
-// group and extended attributes of the old file. If the caller may not set them, renameDraft prints a warning.
-func (e *env) renameDraft(path string, old fs.FileInfo, content []byte) error {
+// replaceByRename writes a temporary file and renames it to path. If old is not nil, the new file gets the mode, owner,
+// group and extended attributes of the old file. If the caller may not set them, replaceByRename prints a warning.
+func (e *env) replaceByRename(path string, old fs.FileInfo, content []byte) error {
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err

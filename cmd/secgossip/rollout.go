@@ -61,8 +61,8 @@ func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 	return nil
 }
 
-// rolloutOptions returns options that print each host when it has finished, with the output of its run. Call finish
-// after the rollout. It returns the hosts whose failed runs were printed.
+// rolloutOptions returns options that print the result and output of each host when it finishes. Call finish
+// after the rollout. finish returns the hosts whose failed runs were printed.
 func (e *env) rolloutOptions(
 	ctx context.Context, s *session, name string, hosts int, limit time.Duration,
 ) (options client.RolloutOptions, finish func(client.Rollout) (printedNodes []string)) {
@@ -177,7 +177,7 @@ func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueReque
 // printStoppedRollout prints for each host the text that it runs, and its state in the rollout.
 func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.ValueRequest, r client.Rollout) error {
 	view := stoppedValueView{Name: req.Name, Value: string(req.Text), IsStopped: true, Present: newValueView(r.Value)}
-	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // they only add details
+	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // optional details
 	for _, h := range r.Hosts {
 		host := hostValueView{Node: h.Node}
 		if i := slices.IndexFunc(reports, func(p client.HostProgress) bool { return p.Node == h.Node }); i >= 0 {
@@ -195,7 +195,7 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 	})
 }
 
-// explainStoppedRollout adds the present value and the way back to an error of SetRolling.
+// explainStoppedRollout adds the current value and a rollback command to an error of SetRolling.
 func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout, printedNodes []string) error {
 	if !errors.Is(err, client.ErrRolloutStopped) {
 		return explainValueError(err, req.Name)

@@ -46,7 +46,7 @@ func (e *env) checkOutputFlag(waits bool, waitFlag string) error {
 // their errors, so that output never changes a result or an exit code.
 type runPrinter struct {
 	session *session
-	name    string            // of the value or the event
+	name    string            // name of the value or the event
 	isLive  bool              // print the output of all runs, also while they are active
 	print   func(line string) // writes to standard error
 
@@ -59,7 +59,7 @@ type runPrinter struct {
 // hostRun is the work of one host for a value or an event.
 type hostRun struct {
 	node, id string
-	state    string // of a client.HostResult or a client.HostProgress
+	state    string // State field of a client.HostResult or a client.HostProgress
 }
 
 func (e *env) newRunPrinter(s *session, name string) *runPrinter {
@@ -75,8 +75,8 @@ func (e *env) newRunPrinter(s *session, name string) *runPrinter {
 	}
 }
 
-// follow prints the output on the hosts that noteRun adds, until stop is called. If valueID is not empty, it first
-// adds all hosts for that value. It does nothing unless isLive is set.
+// follow polls and prints the output of the runs passed to noteRun, until stop is called. If valueID is not
+// empty, it also follows that value on all hosts. It does nothing unless isLive is set.
 func (p *runPrinter) follow(ctx context.Context, valueID string) (stop func()) {
 	if !p.isLive || p.session.operator == nil {
 		return func() {}
@@ -103,7 +103,7 @@ func (p *runPrinter) follow(ctx context.Context, valueID string) (stop func()) {
 	}
 }
 
-// noteRun makes follow ask a host for output while its handlers may be active.
+// noteRun adds a run to the list that follow polls, or removes the run if it has ended.
 func (p *runPrinter) noteRun(run hostRun) {
 	if !p.isLive {
 		return
@@ -120,8 +120,7 @@ func (r hostRun) mayBeActive() bool {
 	return r.state == client.StateRunning || r.state == client.StateUnknown
 }
 
-// printRuns prints the output on the hosts that have failed or are still busy, and the notes on the hosts that are
-// done.
+// printRuns prints the output of failed or active runs, and the notes of successful runs.
 func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
 	if p.session.operator == nil {
 		return // a query needs the signature of a client

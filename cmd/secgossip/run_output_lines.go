@@ -13,7 +13,7 @@ import (
 // This file turns the answers of hosts into lines. Each line names its host and is escaped, because a handler controls
 // its output. The caller of these methods holds runPrinter.mu.
 
-// printHost prints the runs of one host. It reports whether the client may not read a run that it would print.
+// printHost prints the runs of one host. It reports whether it omitted output that the client may not read.
 func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLast bool) (isHidden bool) {
 	node := host.node
 	isAwaited := func(run *secgossipv1.RunOutput) bool { return run.GetId() == host.id }
@@ -41,7 +41,7 @@ func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLa
 	return isHidden
 }
 
-// hasPrintedFailure reports whether the output of a failed run on a host was printed.
+// hasPrintedFailure reports whether p has already printed a failed run of node.
 func (p *runPrinter) hasPrintedFailure(node string) bool {
 	for key, run := range p.printedRuns {
 		if key.node == node && run.hasNotes {
@@ -86,8 +86,9 @@ func (p *runPrinter) printRun(node string, run *secgossipv1.RunOutput, showsOutp
 	}
 }
 
-// printStream prints the bytes after *printed of a stream that has size bytes and ends with tail. Unless the stream
-// is complete, an unfinished line waits for the next call.
+// printStream prints the new output of a stream. size is the total length of the stream, tail holds its last
+// bytes, and *printed counts the bytes already printed. An unfinished line waits for the next call, unless
+// isComplete is set.
 func (p *runPrinter) printStream(node string, tail []byte, size uint64, printed *uint64, isComplete bool) {
 	if size <= *printed {
 		return
@@ -107,16 +108,16 @@ func (p *runPrinter) printStream(node string, tail []byte, size uint64, printed 
 
 func (p *runPrinter) printLines(source string, output []byte) {
 	for line := range strings.Lines(string(output)) {
-		p.print(safeText(source) + " | " + breakCICommands(outputText(strings.TrimSuffix(line, "\n"))))
+		p.print(safeText(source) + " | " + disarmCICommands(outputText(strings.TrimSuffix(line, "\n"))))
 	}
 }
 
 func (p *runPrinter) printNote(node, note string) {
-	p.print(fmt.Sprintf("secgossip: on %s, %s", safeText(node), breakCICommands(safeText(note))))
+	p.print(fmt.Sprintf("secgossip: on %s, %s", safeText(node), disarmCICommands(safeText(note))))
 }
 
-// breakCICommands disarms the log commands of GitHub Actions, Azure Pipelines and TeamCity that work in the middle of
-// a line. The name of the host disarms the commands that must begin a line.
-func breakCICommands(line string) string {
+// disarmCICommands alters the log commands of GitHub Actions, Azure Pipelines and TeamCity that work anywhere
+// in a line. The other commands work only at the start of a line, where the host name stands.
+func disarmCICommands(line string) string {
 	return strings.NewReplacer("##[", `##\[`, "##vso[", `##vso\[`, "##teamcity[", `##teamcity\[`).Replace(line)
 }

@@ -23,8 +23,8 @@ import (
 // errUnhealthy is returned if the cluster has a problem that an operator must fix.
 var errUnhealthy = errors.New("the cluster needs attention")
 
-// pollEvery is the polling interval of --wait.
-const pollEvery = 200 * time.Millisecond
+// waitPollInterval is the polling interval of --wait.
+const waitPollInterval = 200 * time.Millisecond
 
 func newStatusCmd(e *env) *cobra.Command {
 	var wait string
@@ -64,7 +64,7 @@ func newStatusCmd(e *env) *cobra.Command {
 				e.warnOfStrandedValues(cmd.Context(), s, 0)
 			}
 			e.addClientExpiryWarning(s, &view)
-			unhealthy := view.asError() // its hint needs the host labels
+			unhealthy := view.asError() // call before FormatHints, which replaces the host labels
 			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.printResult(view, func(w io.Writer) { describeHealth(w, view) }); err != nil {
 				return err
@@ -109,8 +109,8 @@ func conditionFor(word string) (func(healthView) bool, error) {
 		errUsage, word)
 }
 
-// isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with them.
-// After a theft, that epoch must be from after the trust list.
+// isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with
+// them. After a theft, that epoch must be newer than the trust list.
 func (v healthView) isConverged() bool {
 	return !v.isStopping && !v.mayBeCutOff() && !v.isKeyExposed &&
 		v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
@@ -131,7 +131,7 @@ func (e *env) awaitUpgradedAgent(ctx context.Context, deadline time.Time) {
 			s.Close()
 		}
 		isHopeless := errors.Is(err, errUsage) || exitCode(err) == exitForbidden
-		if view.isUpgraded() || isHopeless || !retry.Sleep(ctx, pollEvery) {
+		if view.isUpgraded() || isHopeless || !retry.Sleep(ctx, waitPollInterval) {
 			return
 		}
 	}
@@ -141,10 +141,10 @@ func (e *env) awaitUpgradedAgent(ctx context.Context, deadline time.Time) {
 func (s *session) waitUntil(ctx context.Context, end time.Time, reached func(healthView) bool) (healthView, error) {
 	for {
 		view, _, err := s.healthAndMembers(ctx)
-		if err != nil || reached(view) || time.Now().Add(pollEvery).After(end) {
+		if err != nil || reached(view) || time.Now().Add(waitPollInterval).After(end) {
 			return view, err
 		}
-		if !retry.Sleep(ctx, pollEvery) {
+		if !retry.Sleep(ctx, waitPollInterval) {
 			return view, ctx.Err()
 		}
 	}

@@ -10,8 +10,8 @@ import (
 // keeper would put an issuing key on every host.
 const minHostsForSecondKeeper = 3
 
-// keeperAdvice advises a second keeper if the members have exactly one keeper. A failed host counts, because it may
-// return.
+// keeperAdvice advises a second keeper if the members have exactly one keeper. A failed host counts, because
+// it may return.
 func keeperAdvice(members []*secgossipv1.Member) []doctor.Finding {
 	var keepers []string
 	hosts := 0

@@ -135,8 +135,8 @@ func readAll[T any](s *session, stream receiver[T], err error, take func(T) erro
 	}
 }
 
-// explainStreamEnd returns the error for a stream that has ended. An end without an error means that the agent has
-// stopped.
+// explainStreamEnd returns the error for a stream that has ended. An end without an error means that the
+// agent has stopped.
 func (s *session) explainStreamEnd(err error) error {
 	if errors.Is(err, io.EOF) {
 		return s.stoppedError()

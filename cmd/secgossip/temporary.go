@@ -20,7 +20,7 @@ func vanishedText(names []string) string {
 	return "these temporary hosts have vanished, and are no longer expected: " + list
 }
 
-// noteVanishedHosts names the temporary hosts that a wait has left out. name is the name of the event or the value.
+// noteVanishedHosts prints the temporary hosts that the wait for an event or a value has skipped.
 func (e *env) noteVanishedHosts(ctx context.Context, s *session, name string) {
 	if s.operator == nil {
 		return // a wait on the host socket covers only this host

@@ -45,7 +45,7 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 			verb = "ban"
 		}
 		command := fmt.Sprintf("secgossip %s %s %s", verb, cancelled.Kind, safeText(string(cancelled.Name)))
-		// The attacker may have chosen the reason, so a command has it only if a terminal shows it unchanged.
+		// The attacker may have chosen the reason, so include it only if it needs no escaping.
 		isPlain := safeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
 		if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {
 			command += " --reason " + shell.Quote(cancelled.Reason)
@@ -174,6 +174,6 @@ func (view *theftView) showValues(w io.Writer) {
 		fmt.Fprintln(w, "These values end. They may be from the attacker or an evicted client, so do not copy them:")
 	}
 	for _, v := range later {
-		fmt.Fprintf(w, "  # %s: %s\n", safeText(v.Name), v.describe()) // a comment, if the operator pastes it
+		fmt.Fprintf(w, "  # %s: %s\n", safeText(v.Name), v.describe()) // harmless if pasted into a shell
 	}
 }

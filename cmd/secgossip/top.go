@@ -93,7 +93,7 @@ func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
 			return nil
 		case <-clock.C:
 		case <-w.changeCh:
-			retry.Sleep(ctx, drawEvery)
+			retry.Sleep(ctx, redrawDelay)
 		case key := <-keys:
 			if !p.handleKey(key) {
 				return nil
@@ -102,8 +102,8 @@ func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
 	}
 }
 
-// drawEvery is the minimum delay between a change of the view and the redraw. It limits the redraw rate.
-const drawEvery = 100 * time.Millisecond
+// redrawDelay is the minimum delay between a change of the view and the redraw. It limits the redraw rate.
+const redrawDelay = 100 * time.Millisecond
 
 // readKeys sends each key press to keys, and sends "q" when the input ends. A blocked read cannot be
 // canceled, so readKeys may continue after ctx ends, until the process exits.

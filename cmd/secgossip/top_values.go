@@ -81,7 +81,7 @@ func (p page) changeLines(limit int) []string {
 	if p.view.MissingEventsReason != "" && p.view.Problem == "" {
 		lines[0] += ": " + safeText(p.view.MissingEventsReason)
 	}
-	// The screen is redrawn often, and a screen needs few of the events.
+	// Limit the work for each redraw, because a screen shows only a few events.
 	const maxEvents = 200
 	p.view.Events = p.view.Events[:min(len(p.view.Events), maxEvents)]
 	for _, c := range p.view.listChanges() {

@@ -37,7 +37,7 @@ func (w *watcher) readPageRuns(ctx context.Context, host, id string) ([]ui.Run, 
 		return nil, errors.New(rpc.ErrorText(s.explainCallError(err)))
 	}
 	runs := convertAll(listed, func(run *secgossipv1.Run) ui.Run { return pageRunOf(viewOfRun(run)) })
-	// Only the query for a name returns active runs and the output of actions. It also needs no grant monitor.
+	// Only the query for a name returns active runs and the output of actions. That query needs no monitor grant.
 	for _, v := range view.values {
 		isUnsettled := slices.ContainsFunc(v.Hosts, func(h activity.HostValue) bool {
 			return h.Node == host && (!canList || h.State == activity.Running || h.State == activity.Failed)

@@ -93,8 +93,8 @@ func flagNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// nearestCommand returns the hint for an unknown subcommand, with a suggestion if a similar name exists.
-func nearestCommand(cmd *cobra.Command, word string) string {
+// unknownCommandHint returns the hint for an unknown subcommand, with a suggestion if a similar name exists.
+func unknownCommandHint(cmd *cobra.Command, word string) string {
 	all := fmt.Sprintf("`%s --help` lists the commands", cmd.CommandPath())
 	if nearest := scalar.NearestWord(word, visibleCommands(cmd)); nearest != "" {
 		return fmt.Sprintf("do you mean `%s %s`? %s", cmd.CommandPath(), nearest, all)

@@ -85,7 +85,7 @@ func (v *valueView) setCommand(flags ...string) string {
 	return strings.Join(slices.Concat([]string{"secgossip", "set"}, flags, []string{safeText(v.Name), text}), " ")
 }
 
-// explainSetFlag adds a hint to an error about a flag that users expect from the command event.
+// explainSetFlag adds a hint to a flag error of `set`, for example if the flag exists only for `event`.
 func explainSetFlag(cmd *cobra.Command, err error) error {
 	next := ""
 	switch text := err.Error(); {

@@ -147,7 +147,7 @@ func (e *env) resumeValueWait(ctx context.Context, s *session, name string, limi
 func (s *session) awaitCurrentValue(ctx context.Context, name string, deadline time.Time) (*secgossipv1.Value, error) {
 	for isFirst := true; time.Now().Before(deadline); isFirst = false {
 		listed, err := rpc.CallWithTimeout(ctx, s.timeout, s.ListValues, &secgossipv1.ListValuesRequest{Name: name})
-		if err == nil && !listed.GetStarting() || err != nil && isFirst || !retry.Sleep(ctx, pollEvery) {
+		if err == nil && !listed.GetStarting() || err != nil && isFirst || !retry.Sleep(ctx, waitPollInterval) {
 			break
 		}
 	}

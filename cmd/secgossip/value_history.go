@@ -134,8 +134,8 @@ type runGroup struct {
 	kind   string // "set", "event" or "rolling"
 }
 
-// isNextStep reports whether a run for another event continues the group. A history does not mark the steps of a
-// rollout, so they are recognized by their text, their client and their hosts.
+// isNextStep reports whether a run is a further step of the group's rollout. The history does not mark steps,
+// so isNextStep compares the text, the client and the hosts.
 func (g *runGroup) isNextStep(run pastRunView) bool {
 	before := g.latest
 	return before.Kind == "event" && run.Kind == "event" && run.Value == before.Value && run.Client == before.Client &&

@@ -23,7 +23,7 @@ func (e *env) awaitValue(
 	stopOutput := output.follow(ctx, view.ID)
 	deadline := time.Now().Add(limit)
 	hosts, err := s.WaitValue(ctx, value, limit)
-	// A host that waits for itself needs the current value, also if a deploy happens during its boot.
+	// On the host socket, follow a replaced value, because a deploy may happen while the host boots.
 	for s.operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
 		if value, _ = s.Get(ctx, view.Name); value == nil {
 			break

@@ -13,8 +13,8 @@ import (
 // signAgainWait is how long evict waits for another keeper to sign the values of an evicted keeper.
 const signAgainWait = 2 * time.Second
 
-// warnOfStrandedValues prints the commands that set the values again whose keeper was evicted. If there are such
-// values, it first waits at most for the given time, because another keeper may sign them.
+// warnOfStrandedValues finds the values that an evicted keeper has signed, and prints commands to set them
+// again. It first gives another keeper up to the duration wait to sign these values.
 func (e *env) warnOfStrandedValues(ctx context.Context, s *session, wait time.Duration) {
 	if !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
 		return

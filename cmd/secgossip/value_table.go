@@ -36,8 +36,8 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 	}))
 }
 
-// hostTable returns a table with the text that each host runs. That text is unknown after a failed run and during a
-// run, because the run may have done a part of its work.
+// hostTable returns a table with the text that each host runs. The text is "unknown" during a run and after a
+// failure, because the handler may have applied it partly.
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
 	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
 		text := orDash(h.Value)

@@ -12,8 +12,7 @@ import (
 // version is set by `make build`.
 var version string
 
-// release returns the version of this program. If the variable is not set, as after `go install
-// PATH@VERSION`, it uses the module version.
+// release returns the variable version. If that is empty, as after `go install`, it returns the module version.
 func release() string {
 	if version != "" {
 		return version

@@ -26,8 +26,8 @@ const (
 	// polls after only shortPollDelay. That short delay lets one poll cover many events.
 	statusPollInterval = 5 * time.Second
 	shortPollDelay     = time.Second
-	// outcomePollInterval is the interval between queries for the outcomes of new events. Every host answers each
-	// query.
+	// outcomePollInterval is the interval between queries for the outcomes of new events. Every host
+	// answers each query.
 	outcomePollInterval = 5 * time.Second
 	// maxWatchedEvents is the number of recent events that the view stores. It is the size of an agent's history.
 	maxWatchedEvents = 2000
@@ -172,8 +172,7 @@ func (w *watcher) keepStreaming(
 		if ctx.Err() != nil {
 			return
 		}
-		// Retry after an authentication error, because a client whose keeper was revoked may still be
-		// renewed.
+		// Retry after an authentication error, because a client whose keeper was revoked may still be renewed.
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
 		problem := rpc.ErrorText(err)
 		if forbidden {
@@ -366,8 +365,7 @@ func presenceText(m watchedMember) string {
 	return text
 }
 
-// coordinateOf converts a network coordinate from the API. It returns nil if the number of dimensions is
-// wrong.
+// coordinateOf converts a network coordinate from the API. It returns nil if the number of dimensions is wrong.
 func coordinateOf(c *secgossipv1.Coordinate) *coordinate.Coordinate {
 	if len(c.GetVector()) != int(coordinate.DefaultConfig().Dimensionality) {
 		return nil

@@ -63,8 +63,8 @@ func (cv clusterView) listChanges() []activity.Change {
 	return changes
 }
 
-// mayLackRuns reports whether a host may have run a change without a report of that run. A silent host reports nothing.
-// The history of a host is limited, and begins again after a restore or the removal of its handler.
+// mayLackRuns reports whether c may lack the runs of some hosts. A silent host reports no runs. The history
+// of a host is also limited in size, and is reset by a restore or the removal of the handler.
 func (cv clusterView) mayLackRuns(c activity.Change) bool {
 	hasReported := make(map[string]bool)
 	for _, run := range c.Runs {
@@ -82,7 +82,7 @@ func (cv clusterView) mayLackRuns(c activity.Change) bool {
 	return slices.ContainsFunc(cv.Members, func(m watchedMember) bool { return m.isExpected() && !hasReported[m.Name] })
 }
 
-// presenceAfter and hostChangeTexts have an entry for each type of member event that is worth a row.
+// presenceAfter and hostChangeTexts have an entry for each type of member event that is shown as a row.
 var (
 	presenceAfter = map[string]activity.State{
 		"member-join": activity.Done, "member-failed": activity.Failed, "member-leave": activity.Stopped,
@@ -143,7 +143,7 @@ func pastRunOf(node string, past *secgossipv1.PastRun) activity.Run {
 	return run
 }
 
-// runsOfOutcomes returns a run for each host that has had work for an event.
+// runsOfOutcomes returns a run for each host on which a handler has matched the event.
 func runsOfOutcomes(e recordView, hosts []hostOutcome) (runs []activity.Run) {
 	for _, h := range hosts {
 		run := activity.Run{Node: safeText(h.Node), ID: safeText(e.EventID), State: activity.Failed, Begin: e.SeenAt}

@@ -36,7 +36,7 @@ type progressByHost map[string]*secgossipv1.ValueProgress
 // watchedValue holds the latest answers of the hosts for one name.
 type watchedValue struct {
 	activity.Value
-	id      string         // of the stored value; empty if there is none
+	id      string         // ID of the stored value; empty if there is none
 	answers progressByHost // by host; a silent host keeps its earlier answer
 	askedAt time.Time
 	trigger string // result of describeTriggers at askedAt
@@ -49,8 +49,8 @@ func (w *watcher) pollValues(ctx context.Context) {
 	}
 }
 
-// askValues lists the values, and asks the hosts about each name that is due. It returns false if further calls are
-// useless.
+// askValues lists the values, and asks the hosts about each name that is due. It returns false if further
+// calls are useless.
 func (w *watcher) askValues(ctx context.Context) bool {
 	s, before := w.session, w.latestView()
 	if s.operator != nil && !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
@@ -95,8 +95,8 @@ func (w *watcher) askValues(ctx context.Context) bool {
 	return true
 }
 
-// listHandledNames returns a nil value for each name for which the agent's host has a handler. Such a name has runs
-// and no value during its first rollout, and after unset.
+// listHandledNames returns the names that the agent's host has set: handlers for, as keys with nil values.
+// Such a name has runs but no value during its first rollout and after unset.
 func (s *session) listHandledNames(ctx context.Context) map[string]*secgossipv1.Value {
 	names := make(map[string]*secgossipv1.Value)
 	if s.operator != nil && !s.isGranted(rpcauth.Monitor) {
@@ -158,7 +158,7 @@ func (v *watchedValue) applyAnswers(
 	}
 	earlier := v.answers
 	v.answers = make(progressByHost)
-	handlerRoles := make(map[string]bool) // of the hosts that have a handler
+	handlerRoles := make(map[string]bool) // roles of the hosts that have a handler
 	for _, m := range members {
 		answer := cmp.Or(fresh[m.Name], earlier[m.Name])
 		if v.answers[m.Name] = answer; answer != nil && answer.GetState() != reconcile.StateNoHandler {
@@ -188,7 +188,8 @@ func (v *watchedValue) applyAnswers(
 	v.SetHosts(hosts)
 }
 
-// hostValueOf returns the state of a host by its answer. The latest run counts, also if it was for an event.
+// hostValueOf converts the answer of a host to its state. The latest run decides, even if an event caused
+// that run.
 func hostValueOf(node string, p *secgossipv1.ValueProgress, stored *secgossipv1.Value) activity.HostValue {
 	host := activity.HostValue{Node: node, State: activity.Done, Text: inputText(p.GetCompletedText())}
 	var latest *secgossipv1.PastRun

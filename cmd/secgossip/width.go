@@ -22,8 +22,7 @@ func (e *env) outputWidth() int {
 	return width
 }
 
-// widthOf estimates the number of columns that text occupies. It counts two columns for each non-Latin
-// character.
+// widthOf estimates the number of columns that text occupies. It counts two columns for each non-Latin character.
 func widthOf(text string) (columns int) {
 	for _, r := range text {
 		columns += widthOfRune(r)

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Presence is the state of a host from a time on.
+// Presence records that a host entered a state at a given time.
 type Presence struct {
 	Node  string
 	State State // Done if the host is live; otherwise Failed, Stopped or Gone
 	Time  time.Time
 }
 
-// ListAbsences returns one change for each absence of a host, and for each new host. past holds the recorded changes,
-// oldest first. present holds the present state of each known host. It completes the record, because an agent records
-// nothing while it is off.
+// ListAbsences returns one change for each absence of a host, and for each new host. past holds the recorded
+// changes, oldest first. present holds the current state of each known host, and fills the gaps from times
+// when the agent was down.
 func ListAbsences(past, present []Presence) (changes []Change) {
-	open := make(map[string]int) // index of the absence that has not ended, by host
+	open := make(map[string]int) // for each absent host, the index of its absence in changes
 	add := func(p Presence) {
 		i, isAbsent := open[p.Node]
 		c := Change{ID: fmt.Sprint(p.Node, "-", p.Time.UnixMilli()), Kind: KindHost, Name: p.Node, Time: p.Time}

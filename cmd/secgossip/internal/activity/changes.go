@@ -37,7 +37,7 @@ const (
 // Run is the result of one host for one value or event.
 type Run struct {
 	Node   string    `json:"node"`
-	ID     string    `json:"id"` // of the value or the event
+	ID     string    `json:"id"` // ID of the value or the event
 	State  State     `json:"state"`
 	Reason string    `json:"reason,omitempty"`
 	Count  int       `json:"count,omitempty"` // number of consecutive failures
@@ -54,13 +54,13 @@ type Change struct {
 	ID     string    `json:"id"`
 	Kind   Kind      `json:"kind"`
 	Name   string    `json:"name"`
-	Text   string    `json:"text"` // the value or the payload; for other kinds, the words after the name
+	Text   string    `json:"text"` // the value or the payload; otherwise a phrase such as "joined"
 	Client string    `json:"client,omitempty"`
 	Time   time.Time `json:"time"`
 	State  State     `json:"state,omitempty"`
 	Runs   []Run     `json:"runs,omitempty"` // oldest first
 
-	// IsPartial reports whether further hosts may have run the change without a record of it.
+	// IsPartial reports whether Runs may lack some hosts that have run the change.
 	IsPartial bool `json:"partial,omitempty"`
 
 	// LTime is the Lamport time of an event, if it is known. All steps of a rollout have the same time.
@@ -92,9 +92,9 @@ func (c Change) Nodes(state State) (nodes []string) {
 // MaxStepPause is the longest pause between two steps of one rollout.
 const MaxStepPause = 10 * time.Minute
 
-// Merge combines reports about values and events into changes, newest first. It joins the reports with the same id and
-// the steps of a rollout, and marks the failures that were repaired. If several reports have the same id, the first
-// report with runs of a host counts for that host. isMember reports whether a host still belongs to the cluster.
+// Merge combines reports about values and events into changes, newest first. Reports with the same ID become
+// one change, and so do the steps of a rollout. For each ID and host, only the runs of the first report
+// count. Merge also marks repaired failures. isMember reports whether a host still belongs to the cluster.
 func Merge(reports []Change, isMember func(node string) bool) []Change {
 	changes := joinSteps(joinByID(reports))
 	markRepairs(changes, isMember)

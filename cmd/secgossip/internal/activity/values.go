@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// A HostValue is Running or Failed, or has one of these states. It is Done only if the name has no value.
+// The states of a HostValue, in addition to Running, Failed and Done. Done applies only if the name has no value.
 const (
 	InSync   State = "in sync"     // the latest run has succeeded for the value
-	Differs  State = "out of sync" // the latest run has succeeded for another text than the value
+	Differs  State = "out of sync" // the latest run has succeeded with a different text
 	Waiting  State = "waiting"     // the host has not begun a run for the value
 	NotRun   State = "not run"     // the host refuses the value
 	Off      State = "off"

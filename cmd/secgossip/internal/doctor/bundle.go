@@ -95,8 +95,7 @@ func (b *Bundle) addSettings(text string) {
 	}
 }
 
-// minSecretLength is the minimum length of a redacted word. Redacting shorter words would damage ordinary
-// text.
+// minSecretLength is the minimum length of a redacted word. Redacting shorter words would damage ordinary text.
 const minSecretLength = 5
 
 // Hide marks the words of text as secret. Encode removes them from the whole bundle. Hide skips words shorter than

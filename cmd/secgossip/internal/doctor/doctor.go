@@ -37,7 +37,7 @@ type Finding struct {
 	Check       string `json:"check,omitempty"` // category of doctor, such as Settings or Disk
 	Description string `json:"what"`
 	Cause       string `json:"cause,omitempty"`
-	NextStep    string `json:"next"` // has the host labels of package problem until it is shown
+	NextStep    string `json:"next"` // contains the host labels of package problem until FormatHints runs
 
 	// Only the problems that an agent reports have the remaining fields.
 	Nodes        []string  `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host

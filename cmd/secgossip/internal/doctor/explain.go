@@ -19,7 +19,7 @@ import (
 // remedy holds the declaration and the fix for one kind of error.
 type remedy struct {
 	target   error  // error to match with errors.Is; nil matches all errors
-	check    string // category; if empty, that of the failed check
+	check    string // category; default: the category of the failed check
 	declared *problem.Declaration
 	hint     func(h *host) string // returns the hint; if nil, the error's own hint is used
 }
@@ -66,7 +66,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 	what, fix := problem.Split(err)
 	h.faultyFile = h.settings.FindFileOfError(err)
 	if folder := h.homeDir.Handlers(); h.faultyFile == "" && check == Handlers && strings.Contains(what, folder+"/") {
-		h.faultyFile = folder // no settings file names a program in the folder of handlers
+		h.faultyFile = folder // the handler comes from this folder, not from a settings file
 	}
 	h.faultyFile = cmp.Or(h.faultyFile, h.homeDir.Config())
 	all := slices.Concat(remedies, remediesByCheck[check], []remedy{{declared: problem.UnknownError}})
@@ -198,7 +198,7 @@ func startAgentHint(at homedir.Home) string {
 	return problem.Run("secgossip --home {1} agent").Format(at)
 }
 
-// ClusterFinding returns a problem that the agent reports in the form that doctor shows, which always has a cause.
+// ClusterFinding converts a problem from the agent to the format of doctor, which always includes a cause.
 func ClusterFinding(reported Finding) Finding {
 	return Finding{
 		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),

@@ -111,7 +111,7 @@ const minFreeSpace = 16 << 20
 
 // checkSpace adds a finding if the disk is almost full or has no free inodes.
 func (h *host) checkSpace(dir homedir.StateDir) {
-	free, files, ok := spaceAt(string(dir))
+	free, files, ok := readFreeSpace(string(dir))
 	if !ok || free >= minFreeSpace && files > 0 {
 		return
 	}
@@ -122,13 +122,13 @@ func (h *host) checkSpace(dir homedir.StateDir) {
 	h.add(Disk, declared.New(dir, free>>10, minFreeSpace>>10))
 }
 
-// lookUpTime limits the total time for all DNS lookups.
-const lookUpTime = 5 * time.Second
+// lookupTimeout limits the total time for all DNS lookups.
+const lookupTimeout = 5 * time.Second
 
 // resolveJoinNames looks up the host names in join and retry-join. It skips exec: providers, because the
 // agent's own checks cover those programs.
 func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
-	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for _, place := range slices.Concat(chosen.Join, chosen.RetryJoin) {
 		if _, _, program := discover.ParseProviderTarget(place); program || discover.CheckTarget(place) != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// spaceAt returns the free bytes and inodes of a folder's file system. It excludes the space reserved for
+// readFreeSpace returns the free bytes and inodes of a folder's file system. It excludes the space reserved for
 // root, because the agent writes as another user.
-func spaceAt(folder string) (free, files uint64, ok bool) {
+func readFreeSpace(folder string) (free, files uint64, ok bool) {
 	var fs unix.Statfs_t
 	if unix.Statfs(folder, &fs) != nil {
 		return 0, 0, false

@@ -7,8 +7,8 @@ import (
 	"runtime"
 )
 
-// spaceAt is not supported on this platform.
-func spaceAt(string) (free, files uint64, ok bool) { return 0, 0, false }
+// readFreeSpace is not supported on this platform.
+func readFreeSpace(string) (free, files uint64, ok bool) { return 0, 0, false }
 
 // clockNote is not supported on this platform.
 func clockNote() []Finding { return nil }

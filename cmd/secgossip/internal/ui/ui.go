@@ -104,8 +104,7 @@ func (p *Page) handler(host string) http.Handler {
 }
 
 // keyHeader is the request header that carries the key from the URL. The page stores the key for its tab. A
-// cookie would leak the key, because browsers send cookies to every port of a host, including those of other
-// users.
+// cookie would leak the key, because browsers send cookies to every port of a host, including those of other users.
 const keyHeader = "Secgossip-Key"
 
 // requireKey rejects requests without the key, because other users of this host can find the port.
@@ -120,8 +119,7 @@ func requireKey(key string, inner http.HandlerFunc) http.Handler {
 	})
 }
 
-// withBrowserChecks sets security headers, and rejects requests that another website causes the browser to
-// send.
+// withBrowserChecks sets security headers, and rejects requests that another website causes the browser to send.
 func withBrowserChecks(host string, inner http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

@@ -44,7 +44,7 @@ type Problem struct {
 type Host struct {
 	Name       string            `json:"name"`
 	Status     string            `json:"status"` // as in `secgossip members`
-	Detail     string            `json:"detail"` // the status in more words
+	Detail     string            `json:"detail"` // longer description of Status
 	Since      time.Time         `json:"since,omitzero"`
 	IsExpected bool              `json:"expected"` // false if the host has left for good
 	IsFlapping bool              `json:"flapping"`
@@ -56,7 +56,7 @@ type Host struct {
 	Version    string            `json:"version"`
 	Epoch      uint64            `json:"epoch"`
 	Key        string            `json:"key"`
-	ExpiresAt  time.Time         `json:"until,omitzero"` // end of the certificate
+	ExpiresAt  time.Time         `json:"until,omitzero"` // expiry of the certificate
 	IsOverdue  bool              `json:"overdue"`
 	Place      *Place            `json:"place"` // nil if the host has no network coordinate
 }
@@ -71,7 +71,7 @@ type Authority struct {
 
 // Run is one run of a handler on one host, with its output.
 type Run struct {
-	ID       string         `json:"id"` // of the value or the event; empty for a change of members
+	ID       string         `json:"id"` // ID of the value or the event; empty for a member event
 	Title    string         `json:"title"`
 	Client   string         `json:"client"`
 	Begin    time.Time      `json:"begin"`
