@@ -139,7 +139,7 @@ func stepHints(r client.Rollout, printedNodes []string, longerWait string) (hint
 				hints = append(hints, fmt.Sprintf(hint, h.EventID))
 			}
 		case client.StateRunning:
-			hints = append(hints, fmt.Sprintf("the run goes on; if it needs more time, use %s", longerWait))
+			hints = append(hints, fmt.Sprintf("the run goes on, unless its host has failed; if it needs more time, use %s", longerWait))
 		case client.StateNotReceived:
 			hints = append(hints, "a host that is back before the event of its step expires runs it then")
 		}
