@@ -219,23 +219,27 @@ check: fmt imports tidy ## Run the checks that `make test` leaves out
 tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
 
 # Root runs all tests of the packages that create hosts, sandboxes or mounts. Elsewhere, it runs the test files that
-# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has. The
-# manual takes longest, so it begins first.
-ROOT_PACKAGES := field|manual|lab|sandbox|systemd|handler|disk
+# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has.
+ROOT_PACKAGES := field|lab|sandbox|systemd|handler|disk
 ROOT_FILES = $(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' . | \
-	grep -vE '/($(ROOT_PACKAGES)|packaging)/[^/]*$$')
+	grep -vE '/($(ROOT_PACKAGES)|manual|packaging)/[^/]*$$')
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
 .PHONY: privileged
 privileged: ## Run the tests that need root
 	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
-	$(TEST) -p 2 -parallel 3 $(TESTFLAGS) ./internal/test/manual $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
+	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
-	@$(MAKE) --no-print-directory installed
+	$(TEST) -run ThreeHostsDeploy $(TESTFLAGS) ./internal/test/manual
+	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
+
+.PHONY: manual
+manual: ## The commands of the manual work on hosts with systemd; needs root
+	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
 .PHONY: release-check
-release-check: platforms wine reproducible secretmemory races ## Run the slow checks, before a release
+release-check: platforms wine reproducible secretmemory races manual installed ## Run the slow checks as root, before a release
 	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
 	bin/sim/simulator -new 1000
 	@echo "release-check passed"
