@@ -65,7 +65,8 @@ func TestMetricsContainNoNames(t *testing.T) {
 			t.Errorf("%q is missing", want)
 		}
 	}
-	line := regexp.MustCompile(`^([a-z_]+)(\{(status|what|version|kind|state|code)="[a-z_-]*"\})? -?[0-9.e+-]+$`)
+	const label = `(status|what|version|kind|state|code)="[a-z_-]*"`
+	line := regexp.MustCompile(`^([a-z_]+)(\{` + label + `(,` + label + `)?\})? -?[0-9.e+-]+$`)
 	for _, got := range slices.Collect(strings.Lines(text)) {
 		got = strings.TrimSuffix(got, "\n")
 		if !strings.HasPrefix(got, "#") && !line.MatchString(got) {
