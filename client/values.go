@@ -56,6 +56,9 @@ type HostProgress struct {
 	// Failure is the reason why the latest run for this name has failed, or empty. FailedText is the input of that run.
 	Failure    string
 	FailedText []byte
+
+	// MayHaveNotes is true for the state "done", unless the host has reported that its runs have no notes.
+	MayHaveNotes bool
 }
 
 // Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.
@@ -218,6 +221,7 @@ func newHostProgress(node string, p *secgossipv1.ValueProgress, value *secgossip
 	}
 	if p.GetId() == value.GetId() {
 		host.State, host.Reason = p.GetState(), p.GetReason()
+		host.MayHaveNotes = host.State == StateDone && !p.GetNoNotes()
 		if p.GetNextRun() != nil {
 			host.NextRun = p.GetNextRun().AsTime()
 		}

@@ -57,7 +57,7 @@ func (w *handlerWait) Pending() (names []string) {
 // NoteReply implements await.Tracker.
 func (w *handlerWait) NoteReply(r Reply) bool {
 	before := w.hosts[r.Node]
-	counts, err := outcome.DecodeAnswer(r.Payload, 1)
+	counts, err := outcome.DecodeWaitAnswer(r.Payload)
 	switch {
 	case r.Kind != Running && (r.Kind != Answer || err != nil):
 		return false
@@ -66,14 +66,17 @@ func (w *handlerWait) NoteReply(r Reply) bool {
 		before.State = StateRunning
 		delete(w.doubtful, r.Node)
 		w.setResult(before)
-	case resultOf(r.Node, counts[0]).hasLostRun(before):
+	case resultOf(r.Node, counts).hasLostRun(before):
 		w.lostRuns[r.Node] = true
 	default:
-		result := resultOf(r.Node, counts[0]).mergeEarlier(before)
+		result := resultOf(r.Node, counts).mergeEarlier(before)
 		w.doubtful[r.Node] = result.State != before.State &&
 			(result.State == StateNoHandler || result.State == StateRestarted)
 		delete(w.lostRuns, r.Node)
 		w.setResult(result)
+		if result.State == StateDone && !counts.HasNotes && w.onNoNotes != nil {
+			w.onNoNotes(r.Node)
+		}
 	}
 	return true
 }
@@ -91,6 +94,9 @@ func (w *handlerWait) NoteUnanswered(ctx context.Context, node string, isReached
 func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
 	for _, name := range c.Absent {
 		delete(w.doubtful, name)
+		if w.isPending(name) && w.onHostDown != nil {
+			w.onHostDown(name)
+		}
 	}
 	for _, name := range c.Started {
 		if _, isListed := w.hosts[name]; w.isForAllHosts && !isListed {

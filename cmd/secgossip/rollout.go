@@ -68,9 +68,10 @@ func (e *env) rolloutOptions(
 ) (options client.RolloutOptions, finish func(client.Rollout) (printedNodes []string)) {
 	output := e.newRunPrinter(s, name)
 	stopOutput := output.follow(ctx, "")
+	runOf := func(h client.RolloutHost) hostRun { return hostRun{node: h.Node, id: h.EventID, state: h.State} }
 	finish = func(r client.Rollout) []string {
 		stopOutput()
-		runs := convertAll(r.Hosts, func(h client.RolloutHost) hostRun { return hostRun{h.Node, h.EventID, h.State} })
+		runs := convertAll(r.Hosts, runOf)
 		output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
 		output.mu.Lock()
 		defer output.mu.Unlock()
@@ -80,7 +81,7 @@ func (e *env) rolloutOptions(
 	}
 	return client.RolloutOptions{Hosts: hosts, Limit: limit, OnChange: func(h client.RolloutHost) {
 		e.recordChange("the rollout of %s has begun, and starts no further step", name)
-		run := hostRun{h.Node, h.EventID, h.State}
+		run := runOf(h)
 		if output.noteRun(run); !run.mayBeActive() && h.State != client.StateWaiting {
 			output.print(fmt.Sprintf("%s  %-6s %4.1f s", safeText(h.Node), h.State, h.Duration.Seconds()))
 			output.printRuns(ctx, []hostRun{run})

@@ -60,6 +60,8 @@ type runPrinter struct {
 type hostRun struct {
 	node, id string
 	state    string // State field of a client.HostResult or a client.HostProgress
+
+	hasNoNotes bool // the host has reported that its successful runs have no notes
 }
 
 func (e *env) newRunPrinter(s *session, name string) *runPrinter {
@@ -86,7 +88,7 @@ func (p *runPrinter) follow(ctx context.Context, valueID string) (stop func()) {
 	running.Go(func() {
 		if valueID != "" {
 			p.session.askAboutName(ctx, p.name, func(node string, _ *secgossipv1.ValueProgress) bool {
-				p.noteRun(hostRun{node, valueID, client.StateRunning})
+				p.noteRun(hostRun{node: node, id: valueID, state: client.StateRunning})
 				return true
 			})
 		}
@@ -131,6 +133,7 @@ func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
 	failed, done := slices.Concat(inState(client.StateFailed), inState(client.StateRunning)), inState(client.StateDone)
 	omitted := 0
 	if !p.isLive {
+		done = slices.DeleteFunc(done, func(run hostRun) bool { return run.hasNoNotes })
 		omitted = max(0, len(failed)-maxFailingHosts)
 		failed, done = failed[:len(failed)-omitted], done[:min(len(done), maxNoteHosts)]
 	}

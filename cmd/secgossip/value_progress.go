@@ -41,7 +41,7 @@ func (e *env) awaitValue(
 		})
 	}
 	output.printRuns(ctx, convertAll(hosts, func(h client.HostProgress) hostRun {
-		return hostRun{h.Node, h.ValueID, h.State}
+		return hostRun{h.Node, h.ValueID, h.State, !h.MayHaveNotes}
 	}))
 	view.addHosts(hosts)
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {

@@ -6928,6 +6928,8 @@ type ValueProgress struct {
 	Overtaken bool `protobuf:"varint,11,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
 	// Absent if the agent is older than protocol 1.10. Such an agent also runs a value after a later event.
 	Rollout *RolloutFacts `protobuf:"bytes,12,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	// True if the state is "done" and the runs for the value have no notes. Set only in the answer to a held query.
+	NoNotes bool `protobuf:"varint,13,opt,name=no_notes,json=noNotes,proto3" json:"no_notes,omitempty"`
 	// The active runs for this name, and the latest finished run of each handler. Set only if the query requests
 	// acknowledgements and names 1 to 8 hosts.
 	Runs []*RunOutput `protobuf:"bytes,20,rep,name=runs,proto3" json:"runs,omitempty"`
@@ -7050,6 +7052,13 @@ func (x *ValueProgress) GetRollout() *RolloutFacts {
 		return x.Rollout
 	}
 	return nil
+}
+
+func (x *ValueProgress) GetNoNotes() bool {
+	if x != nil {
+		return x.NoNotes
+	}
+	return false
 }
 
 func (x *ValueProgress) GetRuns() []*RunOutput {
@@ -8023,7 +8032,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\x8c\x04\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\xa7\x04\n" +
 	"\rValueProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -8038,7 +8047,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	" \x01(\fR\n" +
 	"failedText\x12\x1c\n" +
 	"\tovertaken\x18\v \x01(\bR\tovertaken\x124\n" +
-	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\x12+\n" +
+	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\x12\x19\n" +
+	"\bno_notes\x18\r \x01(\bR\anoNotes\x12+\n" +
 	"\x04runs\x18\x14 \x03(\v2\x17.secgossip.v1.RunOutputR\x04runs\x12/\n" +
 	"\ahistory\x18\x15 \x03(\v2\x15.secgossip.v1.PastRunR\ahistory\"\xa8\x03\n" +
 	"\tRunOutput\x12\x0e\n" +

@@ -3,7 +3,9 @@ package netprocess
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/internal/runs/await"
@@ -71,4 +73,20 @@ func (r *runnerClient) valueState(node *secgossip.Node, q secgossip.Query) reply
 		return reply.Answer
 	}
 	return reply.Busy // the runner has not received the value yet
+}
+
+// answerOutcomeQuery answers rpcauth.OutcomeQuery.
+func (r *runnerClient) answerOutcomeQuery(q secgossip.Query) ([]byte, error) {
+	if outcome.IsHeldQuery(q.Name, q.Timeout) {
+		return r.outcomes.AnswerHeld(q.Payload)
+	}
+	return r.outcomes.Answer(q.Payload)
+}
+
+// hasNoNotes reports whether the client of q would find no notes and no failure in the runs for a value.
+func (r *runnerClient) hasNoNotes(q secgossip.Query, valueID string) bool {
+	runs, err := callWithLargeResult(r, &link.OutputRequest{Raw: q.Raw})
+	return err == nil && !slices.ContainsFunc(runs, func(run *secgossipv1.RunOutput) bool {
+		return run.GetId() == valueID && (run.GetIncomplete() || run.GetFailed() || run.GetActive())
+	})
 }

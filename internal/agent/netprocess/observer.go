@@ -135,7 +135,7 @@ func (o *observer) deliverUserEvent(e secgossip.Event) {
 func (o *observer) Query(q secgossip.Query) {
 	switch q.Name {
 	case rpcauth.OutcomeQuery:
-		o.answerBuiltin(q, o.runner.outcomes.Answer)
+		o.answerBuiltin(q, func([]byte) ([]byte, error) { return o.runner.answerOutcomeQuery(q) })
 		return
 	case rpcauth.WitnessQuery:
 		o.answerBuiltin(q, o.audits.witnessedHeads)

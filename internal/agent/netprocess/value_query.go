@@ -9,6 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -55,7 +56,11 @@ func (l *latestEvents) lookUp(name string) reconcile.Event {
 func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
 	progress, err := r.readProgress(string(q.Payload))
 	switch {
-	case err != nil || !q.Ack:
+	case err != nil:
+	case !q.Ack:
+		if outcome.IsHeldQuery(q.Name, q.Timeout) && progress.GetState() == reconcile.StateDone {
+			progress.NoNotes = r.hasNoNotes(q, progress.GetId())
+		}
 	case len(q.Nodes) == 0:
 		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: string(q.Payload)})
 	case len(q.Nodes) <= reconcile.MaxOutputHosts:

@@ -288,7 +288,7 @@ func (p *progress) noteRunEnded(result handler.Result) {
 		case isRepeated: // the run began before the restart, and its result is lost
 			o.Runs, o.MissedCount = o.Runs+1, 1
 		case result.Done():
-			o.Runs++
+			o.Runs, o.HasNotes = o.Runs+1, o.HasNotes || len(result.Notes) > 0
 		default:
 			o.Runs, o.Failures = o.Runs+1, o.Failures+1
 		}

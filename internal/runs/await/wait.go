@@ -2,6 +2,7 @@ package await
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -164,7 +165,8 @@ func (w *wait) followChanges(ctx context.Context) {
 	})
 }
 
-// noteLiveMembers compares a complete list of the live members with the previous list.
+// noteLiveMembers compares a complete list of the live members with the previous list. The first list is
+// compared with the pending hosts, because a host may have failed since it received an event.
 func (w *wait) noteLiveMembers(ctx context.Context, names []string) error {
 	var c Change
 	live := make(map[string]bool, len(names))
@@ -180,6 +182,7 @@ func (w *wait) noteLiveMembers(ctx context.Context, names []string) error {
 	}
 	if w.liveMembers == nil {
 		w.liveMembers = live
+		c.Absent = slices.DeleteFunc(w.tracker.Pending(), func(name string) bool { return live[name] })
 		return w.tracker.NoteChange(ctx, c)
 	}
 	return w.noteChange(ctx, c)

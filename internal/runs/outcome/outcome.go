@@ -28,6 +28,9 @@ type Outcome struct {
 	RemovedCount uint32 // handlers that a reload has removed
 
 	MissedCount uint32 // 1 if the event expired before its handlers began, or a restart interrupted a run
+
+	// HasNotes is true if a successful run has notes. The field is not stored, because a restart discards the notes.
+	HasNotes bool
 }
 
 const (
@@ -179,6 +182,15 @@ func EncodeQuestion(events []ID) []byte {
 
 // Answer returns the encoded outcomes for the payload of a query.
 func (b *Book) Answer(question []byte) ([]byte, error) {
+	all, err := b.listEntries(question)
+	if err != nil {
+		return nil, err
+	}
+	return cose.Marshal(all)
+}
+
+// listEntries returns an entry for each id in the payload of a query.
+func (b *Book) listEntries(question []byte) ([]answerEntry, error) {
 	const size = len(ID{})
 	if len(question) == 0 || len(question)%size != 0 || len(question) > maxIDs*size {
 		return nil, fmt.Errorf("question of %d bytes: want 1 to %d ids of %d", len(question), maxIDs, size)
@@ -193,7 +205,7 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 			all = append(all, answerEntry{current.WaitingCount, current.Runs, current.Failures})
 		}
 	}
-	return cose.Marshal(all)
+	return all, nil
 }
 
 // DecodeAnswer decodes the answer of a host to a question about the given number of events. The outcomes are in the
@@ -203,6 +215,10 @@ func DecodeAnswer(answer []byte, events int) ([]Outcome, error) {
 	if err := cose.Unmarshal(answer, &all); err != nil {
 		return nil, err
 	}
+	return decodeEntries(all, events)
+}
+
+func decodeEntries(all []answerEntry, events int) ([]Outcome, error) {
 	if len(all) != 2*events {
 		return nil, errors.New("the answer has the wrong number of events")
 	}
