@@ -190,7 +190,8 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	var problems hostProblems
 	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
 		fmt.Sprintf("see what they wrote: on that host, `other: secgossip handlers runs --event %s`", id))
-	problems.add("handlers did not run on %s: too many events waited for them, or a later event or value replaced it",
+	problems.add("handlers did not run on %s: too many events waited for them, its client was evicted, "+
+		"or a later event or value replaced it",
 		where(func(h hostOutcome) bool { return h.DroppedCount > 0 }),
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
 	problems.add("handlers did not run on %s: a reload has removed them",

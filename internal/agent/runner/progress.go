@@ -298,9 +298,12 @@ func (p *progress) noteRunEnded(result handler.Result) {
 // noteHandlerDropped records that a handler will never run for an event.
 func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 	p.finishHandler(e, func(_ outcome.ID, o *outcome.Outcome) {
-		if errors.Is(why, handler.ErrRemoved) {
+		switch {
+		case errors.Is(why, handler.ErrRepeated): // the run began before the restart
+			o.Runs, o.MissedCount = o.Runs+1, 1
+		case errors.Is(why, handler.ErrRemoved):
 			o.RemovedCount++
-		} else {
+		default:
 			o.DroppedCount++
 		}
 	})

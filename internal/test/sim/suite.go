@@ -21,6 +21,7 @@ var stories = map[string]func(*step){
 	"value-with-clock-ahead": (*step).interruptValueWithClockAhead,
 	"power-cut-in-first-run": (*step).cutPowerInFirstRun,
 	"set-with-two-keepers":   (*step).setAfterClocksWereAhead,
+	"eviction-in-a-run":      (*step).evictClientInRun,
 	"replaced-event":         (*step).replaceEvent,
 
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
