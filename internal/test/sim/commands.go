@@ -116,7 +116,12 @@ func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 	if mustWork && r.code != 0 && r.code != kernel.Killed && r.stdout == "" {
 		s.failf("commands work without faults", "%q at %s ended with %v", args, at.name, r)
 	}
-	if r.code == exitRefused && at.mustAccept(c, r.begunAt) {
+	agents := []*host{at}
+	if at == anyAgent {
+		agents = s.members
+	}
+	mayRefuse := func(h *host) bool { return !h.mustAccept(c, r.begunAt) }
+	if r.code == exitRefused && !slices.ContainsFunc(agents, mayRefuse) {
 		s.failf("honest clients stay accepted", "%q of %s at %s ended with %v", args, c.name, at.name, r)
 	}
 	return r

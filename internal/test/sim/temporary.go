@@ -65,10 +65,11 @@ func (s *step) endTemporaryHost(h *host, how departure) {
 	s.sayf("the temporary host %s %s", h.name, how)
 	switch how {
 	case byLeave:
+		hasStarted := !h.hadTrouble(down, time.Now().Add(-time.Second))
 		h.keepDown()
 		r := h.runCommand("", "leave", "--timeout=80s")
-		isCalm := !s.hadTrouble(anyTrouble&^(temporary|down), s.recoveredAt) && time.Since(h.addedAt) > time.Second
-		if isCalm && r.code != 0 && r.code != exitSilent {
+		isCalm := !s.hadTrouble(anyTrouble&^(temporary|down), s.recoveredAt)
+		if hasStarted && isCalm && r.code != 0 && r.code != exitSilent {
 			s.failf("hosts leave without a client", "leave on %s ended with %v", h.name, r)
 		}
 	case byShutdown:
@@ -78,8 +79,13 @@ func (s *step) endTemporaryHost(h *host, how departure) {
 }
 
 // awaitTemporaryHosts checks that all members stop expecting the temporary hosts that have ended, without an operator.
+// A member that has lost its state counts vanishTime again, also for the hosts of earlier rounds.
 func (s *step) awaitTemporaryHosts() {
-	ended := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return !h.hasTrouble(temporary) })
+	since := time.Now()
+	if s.hadTrouble(lostState, s.recoveredAt) {
+		since = s.begunAt
+	}
+	ended := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return !h.hadTrouble(temporary, since) })
 	deadline := time.Now().Add(vanishTime + recoveryTime)
 	for pause := time.Second; len(ended) > 0; pause = min(2*pause, time.Minute) {
 		err := s.verifyNotExpected(ended)
