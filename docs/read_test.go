@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
-var compare, rows, rowsAsWritten, firstColumn = pages.Compare, pages.Rows, pages.RowsAsWritten, pages.FirstColumn
+var compare, rows, firstColumn = pages.Compare, pages.Rows, pages.FirstColumn
 
 func read(t *testing.T, path string) string {
 	t.Helper()

@@ -31,7 +31,7 @@ func subtract(all, excluded []string) []string {
 // Rows returns the cells of the first table under a heading, without the header row and without backquotes.
 func Rows(t *testing.T, document, heading string) [][]string {
 	t.Helper()
-	table := RowsAsWritten(t, document, heading)
+	table := rowsAsWritten(t, document, heading)
 	for _, cells := range table {
 		for i := range cells {
 			cells[i] = strings.ReplaceAll(cells[i], "`", "")
@@ -40,8 +40,8 @@ func Rows(t *testing.T, document, heading string) [][]string {
 	return table
 }
 
-// RowsAsWritten is like Rows, but keeps the backquotes.
-func RowsAsWritten(t *testing.T, document, heading string) (rows [][]string) {
+// rowsAsWritten is like Rows, but keeps the backquotes.
+func rowsAsWritten(t *testing.T, document, heading string) (rows [][]string) {
 	t.Helper()
 	text, err := os.ReadFile(document)
 	if err != nil {
