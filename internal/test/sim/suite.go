@@ -51,4 +51,4 @@ var stories = map[string]func(*step){
 }
 
 // fixedSeeds lists the seeds of the fixed suite. Each of them has failed at some time.
-const fixedSeeds = "5,7-9,11,12,19,22,23,39,47,50,57,94,2017,3016,3022,3042,3068,4008,4031"
+const fixedSeeds = "5,7-9,11,12,19,22,23,39,47,50,57,94,2017,3016,3022,3042,3068,4008,4031,5336"

@@ -174,7 +174,7 @@ func (f *Finder) startJoinAttempt(reach func() bool, reached chan<- struct{}) {
 func (f *Finder) nextAbsent() *guard.Peer {
 	absent := f.absentNodes()
 	for _, p := range absent {
-		if quiet, ok := f.members.transport.IdleTime(p); ok && quiet < recentPacketAge {
+		if f.hasRecentPacket(p) {
 			return p
 		}
 	}
@@ -182,6 +182,11 @@ func (f *Finder) nextAbsent() *guard.Peer {
 		return nil
 	}
 	return absent[0]
+}
+
+func (f *Finder) hasRecentPacket(p *guard.Peer) bool {
+	quiet, ok := f.members.transport.IdleTime(p)
+	return ok && quiet < recentPacketAge
 }
 
 // shouldTryNow decides at random whether this node tries an absent node in this interval. The probability is
@@ -195,6 +200,7 @@ func (f *Finder) shouldTryNow(absent int) bool {
 // this run. If this node is alone, it appends the unmet nodes that had left, because the whole cluster may
 // have been shut down. The node that left first has saved the other nodes as alive and tries them anyway.
 // Temporary hosts that have vanished come last too, so that they do not delay the attempts on other nodes.
+// A node that had left counts as failed if it sends packets again under a record that is not leaving.
 func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
 	live := f.members.Peers()
@@ -205,7 +211,11 @@ func (f *Finder) absentNodes() []*guard.Peer {
 		}
 		status := f.members.Status(p.Name)
 		switch {
-		case p.Name == f.config.Name, status == StatusAlive, status == StatusLeft:
+		case p.Name == f.config.Name, status == StatusAlive:
+		case status == StatusLeft:
+			if !p.Record.IsLeaving && f.hasRecentPacket(p) {
+				absent = append(absent, p)
+			}
 		case !p.Record.IsLeaving && f.members.hasVanished(p):
 			left = append(left, p)
 		case !p.Record.IsLeaving:

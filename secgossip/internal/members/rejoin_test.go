@@ -91,6 +91,24 @@ func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 	})
 }
 
+func TestMemberThatLeftIsTriedOnlyIfANewRunSendsPackets(t *testing.T) {
+	for _, row := range []struct {
+		isLeaving bool
+		packetAge time.Duration
+		want      bool
+	}{{false, 0, true}, {true, 0, false}, {false, recentPacketAge, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			f, c := newTestFinder("", "b", "d")
+			c.setStatus("b", StatusAlive)
+			c.setStatus("d", StatusLeft)
+			c.Get("d").Record.IsLeaving, c.lastPacket["d"] = row.isLeaving, time.Now().Add(-row.packetAge)
+			if got := f.nextAbsent() == c.Get("d"); got != row.want {
+				t.Errorf("%+v: got %t, want %t", row, got, row.want)
+			}
+		})
+	}
+}
+
 // A hundred agents that start on one host must not starve each other with join attempts. An agent that is
 // alone keeps trying.
 func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
