@@ -51,7 +51,7 @@ func (s *step) restoreHost() {
 func (s *step) restoreBackup(h *host, b *backup) {
 	s.sayf("FAULT on %s: its disk is replaced by the copy from %s", h.name, formatOffset(b.madeAt.Sub(s.begunAt)))
 	h.cutPower()
-	h.noteTrouble(wiped)
+	defer s.beginPeriod(wiped, h).endPeriod()
 	for _, v := range h.tags {
 		v.endedAt = time.Time{} // any former tags may return
 	}

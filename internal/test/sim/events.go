@@ -121,11 +121,11 @@ func (w *world) checkDone(e *event, states []hostState, r result) {
 // isFor reports whether the filter of the event has selected a host all the time since the event was fired.
 func (e *event) isFor(h *host) bool {
 	always, _ := e.filter.matchHost(h, e.firedAt)
-	margin := 2 * time.Second // an agent ignores events from before its first start, by its own clock
+	margin := 2 * time.Second // an agent ignores events from before its first start or a restore, by its clock
 	if h.world.hadTrouble(skewedClock, h.createdAt) {
 		margin += 2 * maxSkew
 	}
-	return always && h.createdAt.Add(margin).Before(e.firedAt)
+	return always && h.createdAt.Add(margin).Before(e.firedAt) && !h.hadTrouble(wiped, e.firedAt.Add(-margin))
 }
 
 // checkTaskRun checks the start of a run for an event or a query.

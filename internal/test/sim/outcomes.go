@@ -140,7 +140,7 @@ func (e *event) isDueOn(h *host) bool {
 	isCoalesced := e.name == "ship" && slices.ContainsFunc(h.started, func(r *run) bool {
 		return r.program == "ship" && r.startedAt.After(e.firedAt.Add(-2*maxSkew))
 	})
-	return e.id != "" && e.isFor(h) && e.client.eviction == nil && !isCoalesced && !h.hadTrouble(wiped, e.firedAt) &&
+	return e.id != "" && e.isFor(h) && e.client.eviction == nil && !isCoalesced &&
 		(!isOriginLost || slices.Contains(e.confirmed, h.name)) && !w.hadTrouble(wrongClock|weeksPass, e.firedAt)
 }
 
