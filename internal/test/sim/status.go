@@ -82,6 +82,7 @@ func listCauses() []cause {
 		return func(_, h *host) bool { return h.world.hadTrouble(t, h.world.begunAt) }
 	}
 	hasTrouble := func(_, h *host) bool { return h.world.hadTrouble(anyTrouble, time.Now()) }
+	hasEndedValue := func(at, _ *host) bool { return slices.ContainsFunc(at.world.values, at.world.isValueEnded) }
 	return []cause{
 		{"no answer from", func(at, h *host) bool { return !at.canReach(h) }},
 		{"no live keeper", func(at, _ *host) bool { return !slices.ContainsFunc(at.world.keepers(), at.canReach) }},
@@ -89,9 +90,9 @@ func listCauses() []cause {
 		{"failed for", func(_, h *host) bool { return h.mayWarnOfFailure() }},
 		{"came out of order", func(_, h *host) bool { return h.hasLateRun() }},
 		{"more problems", func(_, h *host) bool { return h.mayWarnOfFailure() || h.hasLateRun() }},
-		{"is not completed", func(at, _ *host) bool {
-			return slices.ContainsFunc(at.world.values, at.world.isValueEnded)
-		}},
+		{"is not completed", hasEndedValue},
+		{"new hosts do not receive value", hasEndedValue},
+		{"lacks the latest value", hasEndedValue},
 		{"expired while", ever(weeksPass | wrongClock)},
 		{"that no member has any more", ever(weeksPass | wrongClock | lostState)},
 		{"can open a TCP connection", func(_, h *host) bool { return h.IsBehindNAT }},
