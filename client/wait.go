@@ -30,14 +30,22 @@ type WaitOptions struct {
 	// OnChange, if not nil, is called on the calling goroutine when the state of a host changes.
 	OnChange func(HostResult)
 
-	// OnHostDown, if not nil, is called on the calling goroutine when a host fails or leaves before its handlers have
-	// finished. The wait continues, because the host may return with a result.
-	OnHostDown func(node string)
-
-	// OnNoNotes, if not nil, is called on the calling goroutine when a host reports that its runs have succeeded
-	// without notes, such as a write that the sandbox has refused. Older hosts never report that.
-	OnNoNotes func(node string)
+	// OnNotice, if not nil, is called on the calling goroutine with each Notice about a host.
+	OnNotice func(node string, notice Notice)
 }
+
+// Notice is a fact about a host that its HostResult does not show.
+type Notice int
+
+const (
+	// HostDown means that the host has failed or left before its handlers have finished. The wait continues, because
+	// the host may return with a result.
+	HostDown Notice = iota + 1
+
+	// NoNotes means that the runs have succeeded without notes, such as a write that the sandbox has refused. Older
+	// hosts never report that.
+	NoNotes
+)
 
 // Wait waits until the handlers of all target hosts have finished an event from Fire, but at most 5 minutes. It
 // returns a result for each target host, ordered by name. The list is empty if no host matches the event.
@@ -58,7 +66,7 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
 	w := &eventWait{
 		client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit),
-		onHostDown: options.OnHostDown, onNoNotes: options.OnNoNotes,
+		onNotice: options.OnNotice,
 	}
 	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
 		err = w.waitWithFailover(ctx, func(isResumed bool) error {
@@ -83,12 +91,11 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 
 // eventWait holds the state of one call of WaitWith.
 type eventWait struct {
-	client     *Client
-	hosts      map[string]HostResult
-	onChange   func(HostResult)
-	onHostDown func(node string)
-	onNoNotes  func(node string)
-	deadline   time.Time
+	client   *Client
+	hosts    map[string]HostResult
+	onChange func(HostResult)
+	onNotice func(node string, notice Notice)
+	deadline time.Time
 
 	isForAllHosts bool // the targets of the event are unknown
 }

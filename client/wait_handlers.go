@@ -74,8 +74,8 @@ func (w *handlerWait) NoteReply(r Reply) bool {
 			(result.State == StateNoHandler || result.State == StateRestarted)
 		delete(w.lostRuns, r.Node)
 		w.setResult(result)
-		if result.State == StateDone && !counts.HasNotes && w.onNoNotes != nil {
-			w.onNoNotes(r.Node)
+		if result.State == StateDone && !counts.HasNotes && w.onNotice != nil {
+			w.onNotice(r.Node, NoNotes)
 		}
 	}
 	return true
@@ -94,8 +94,8 @@ func (w *handlerWait) NoteUnanswered(ctx context.Context, node string, isReached
 func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
 	for _, name := range c.Absent {
 		delete(w.doubtful, name)
-		if w.isPending(name) && w.onHostDown != nil {
-			w.onHostDown(name)
+		if w.isPending(name) && w.onNotice != nil {
+			w.onNotice(name, HostDown)
 		}
 	}
 	for _, name := range c.Started {

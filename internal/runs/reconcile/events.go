@@ -39,7 +39,7 @@ func (t *Tracker) CompleteByEvent(present Value, text []byte, now time.Time) boo
 		return false
 	}
 	if isPlausiblyNewer(p.Number, present.Number, now) {
-		present.Number = p.Number // older values must remain blocked
+		present.Number = p.Number // a value with a lower number must not run later
 	}
 	p.Value = present
 	return true
