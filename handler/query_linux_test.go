@@ -73,3 +73,16 @@ func TestARunForAQueryEndsAtItsDeadline(t *testing.T) {
 		t.Errorf("got the answer %+v", got)
 	}
 }
+
+func TestRunIsInTheHistoryBeforeItsAnswer(t *testing.T) {
+	runner, runs := make(chan *Runner, 1), make(chan int, 1)
+	r := launch(t, Config{
+		Specs:    []Spec{everyEvent(script(t, "echo 1"))},
+		OnAnswer: func(Answer) { runs <- len((<-runner).History()) },
+	})
+	runner <- r
+	r.Dispatch(Event{Kind: KindQuery, Name: "load", EventID: "0123", Deadline: time.Now().Add(patience)})
+	if got := receive(t, runs); got != 1 {
+		t.Errorf("got %d runs at the time of the answer, want 1", got)
+	}
+}
