@@ -139,7 +139,7 @@ func TestRollbackEndsTheHangingActionOfAStep(t *testing.T) {
 	ask := installAskProgram(t)
 	for name, program := range map[string]string{
 		"the run waits":     "read text; " + ask + " restart",
-		"the run has ended": "read text; test $text = good || give=\"timeout 1\"; $give " + ask + " restart",
+		"the run has ended": "read text; test $text = good || give=\"timeout 10\"; $give " + ask + " restart",
 	} {
 		t.Run(name, func(t *testing.T) {
 			line, awaitStart := hangingAction(t)

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"time"
@@ -46,6 +47,8 @@ func Open(profile string) (*Browser, error) {
 	if os.Geteuid() == 0 {
 		b.cmd.Args = append(b.cmd.Args, "--no-sandbox") // Chromium does not start as root without this flag
 	}
+	// Child processes inherit this pipe, so that Close also waits for their last writes to the profile.
+	b.cmd.Stderr, b.cmd.WaitDelay = io.Discard, 10*time.Second
 	var input, output *os.File
 	if input, b.commands, err = os.Pipe(); err != nil {
 		return nil, err

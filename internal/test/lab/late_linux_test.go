@@ -37,8 +37,10 @@ func TestAgentUsesAccountsAndFoldersThatAppearLater(t *testing.T) {
 
 	must(t, os.WriteFile(etc+"/passwd", fmt.Appendf(nil, "late:x:%d:%[1]d::/:/bin/sh\n", id), 0o644))
 	must(t, os.WriteFile(etc+"/group", fmt.Appendf(nil, "late:x:%d:\n", id), 0o644))
-	must(t, os.Mkdir(folder, 0o755))
-	must(t, os.Chown(folder, id, id))
+	// The handler runs only once, so the folder must have its owner when it appears.
+	must(t, os.Mkdir(folder+".new", 0o755))
+	must(t, os.Chown(folder+".new", id, id))
+	must(t, os.Rename(folder+".new", folder))
 	must(t, Await(t.Context(), func(ctx context.Context) error {
 		if got, err := os.ReadFile(folder + "/id"); string(got) != fmt.Sprintln(id) {
 			return fmt.Errorf("the handler wrote %q (%v), want %d", got, err, id)
