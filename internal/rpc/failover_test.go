@@ -145,7 +145,7 @@ func failing(procedure string, err error) stubAgent {
 	return stubAgent{failures: map[string]error{procedure: err}}
 }
 
-func (c *stubCluster) fire(ctx context.Context) error {
+func (c *stubCluster) fireEvent(ctx context.Context) error {
 	_, err := c.FireEvent(ctx, new(secgossipv1.FireEventRequest))
 	return err
 }
@@ -175,7 +175,7 @@ func TestCallGoesToTheFirstAgentThatAnswers(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
 			defer cancel()
 			begun := time.Now()
-			if err := c.fire(ctx); err != nil || time.Since(begun) != test.took {
+			if err := c.fireEvent(ctx); err != nil || time.Since(begun) != test.took {
 				t.Errorf("%s: got %v after %v, want success after %v", name, err, time.Since(begun), test.took)
 			}
 			c.expectCalls(t, test.want+" FireEvent")
@@ -189,7 +189,7 @@ func TestCallGoesToTheFirstAgentThatAnswers(t *testing.T) {
 func TestCallFailsWithTheErrorOfTheFirstAgentIfNoneAnswers(t *testing.T) {
 	withStubs(t, []stubAgent{failing("", errRefused), {delay: time.Hour}}, func(t *testing.T, c *stubCluster) {
 		for range 2 {
-			if err := c.fire(t.Context()); !errors.Is(err, errRefused) || !errors.Is(err, ErrNoAgent) {
+			if err := c.fireEvent(t.Context()); !errors.Is(err, errRefused) || !errors.Is(err, ErrNoAgent) {
 				t.Errorf("got %v, want %v and %v", err, errRefused, ErrNoAgent)
 			}
 		}
@@ -204,7 +204,7 @@ func TestCanceledCallBlamesNoAgent(t *testing.T) {
 	withStubs(t, []stubAgent{{delay: time.Second}, {}}, func(t *testing.T, c *stubCluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second/2, cancel)
-		if err := c.fire(ctx); !errors.Is(err, context.Canceled) || len(c.skipped) > 0 {
+		if err := c.fireEvent(ctx); !errors.Is(err, context.Canceled) || len(c.skipped) > 0 {
 			t.Errorf("got %v and the skipped agents %q, want only %v", err, c.skipped, context.Canceled)
 		}
 	})
@@ -215,7 +215,7 @@ func TestOnlyReadsAndUnsentCallsAreRepeated(t *testing.T) {
 		failFirstAgent := func(err error) {
 			c.replace("a", stubAgent{})
 			c.noteFailure(c.current)
-			_ = c.fire(t.Context())
+			_ = c.fireEvent(t.Context())
 			c.expectCalls(t, "a FireEvent")
 			c.replace("a", failing("", err))
 		}
@@ -236,7 +236,7 @@ func TestOnlyReadsAndUnsentCallsAreRepeated(t *testing.T) {
 		ctx := WithOneAgent(t.Context())
 		_, _ = c.PrepareQuery(ctx, new(secgossipv1.PrepareQueryRequest))
 		c.replace("a", failing("", errRefused))
-		_ = c.fire(t.Context())
+		_ = c.fireEvent(t.Context())
 		query, _ := c.AskQuery(ctx, new(secgossipv1.AskQueryRequest))
 		_, _ = query.Receive()
 		c.expectCalls(t, "a PrepareQuery", "a FireEvent", "b FireEvent", "a AskQuery")
@@ -246,7 +246,7 @@ func TestOnlyReadsAndUnsentCallsAreRepeated(t *testing.T) {
 func TestCallsForOneHostGoOnlyToTheFirstAgent(t *testing.T) {
 	withStubs(t, []stubAgent{failing("", errRefused), {}}, func(t *testing.T, c *stubCluster) {
 		ctx := t.Context()
-		_ = c.fire(ctx)
+		_ = c.fireEvent(ctx)
 		_, _ = c.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 		c.CanInspectAnyHost = true
 		_, _ = c.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
@@ -279,7 +279,7 @@ func TestCallForAKeeperSkipsOtherAgentsUntilAKeeperDecides(t *testing.T) {
 // Threat K19: the first agent is evicted, hides that, and answers faster than the other agent.
 func TestEvictedFirstAgentReceivesNoCall(t *testing.T) {
 	withStubs(t, []stubAgent{{}, {delay: time.Second, evicts: "a"}}, func(t *testing.T, c *stubCluster) {
-		_ = c.fire(t.Context())
+		_ = c.fireEvent(t.Context())
 		c.expectCalls(t, "b FireEvent")
 	})
 }
@@ -287,11 +287,11 @@ func TestEvictedFirstAgentReceivesNoCall(t *testing.T) {
 // Threat K19: the agent of a long-running program is evicted, and hides that.
 func TestOpenClientLeavesAnEvictedAgent(t *testing.T) {
 	withStubs(t, make([]stubAgent, 2), func(t *testing.T, c *stubCluster) {
-		_ = c.fire(t.Context())
+		_ = c.fireEvent(t.Context())
 		c.replace("b", stubAgent{evicts: "a", delay: time.Second})
 		for _, pause := range []time.Duration{probeInterval + time.Second, 2 * time.Second} {
 			time.Sleep(pause)
-			_ = c.fire(t.Context())
+			_ = c.fireEvent(t.Context())
 		}
 		c.expectCalls(t, "a FireEvent", "a FireEvent", "b FireEvent")
 	})
@@ -309,7 +309,7 @@ func TestEvictionAvoidsTheAgentOfTheEvictedNode(t *testing.T) {
 // Threat K19: the connection to the first agent is older than its eviction.
 func TestCallForOneHostRefusesAnEvictedAgent(t *testing.T) {
 	withStubs(t, []stubAgent{{}, {evicts: "a"}}, func(t *testing.T, c *stubCluster) {
-		_ = c.fire(t.Context())
+		_ = c.fireEvent(t.Context())
 		if _, err := c.GetInfo(t.Context(), new(secgossipv1.GetInfoRequest)); !errors.Is(err, errEvicted) {
 			t.Errorf("got %v, want %v", err, errEvicted)
 		}

@@ -48,7 +48,7 @@ func startCluster(t *testing.T, wrapper []string) *cluster {
 	return c
 }
 
-func (c *cluster) run(t *testing.T, name string, test func(*cluster)) {
+func (c *cluster) runSubtest(t *testing.T, name string, test func(*cluster)) {
 	t.Run(name, func(t *testing.T) { c.t = t; test(c) })
 }
 
@@ -85,7 +85,7 @@ func (c *cluster) expect(code int, pattern, stdin, home string, args ...string) 
 	return out
 }
 
-func (c *cluster) read(name string) []byte {
+func (c *cluster) readFile(name string) []byte {
 	c.t.Helper()
 	content, err := os.ReadFile(c.PathOf(name))
 	c.must(err)
@@ -112,13 +112,13 @@ func (c *cluster) testCommands() {
 
 // Several commands find the same client due for renewal.
 func (c *cluster) testRenewal() {
-	before := c.read("old/client/token")
+	before := c.readFile("old/client/token")
 	var commands sync.WaitGroup
 	for range 3 {
 		commands.Go(func() { c.expect(0, `two .*alive`, "", "old", "members") })
 	}
 	commands.Wait()
-	if bytes.Equal(before, c.read("old/client/token")) {
+	if bytes.Equal(before, c.readFile("old/client/token")) {
 		c.t.Error("got the old token, want a renewed token")
 	}
 	c.expect(0, `\Aone `, "", "old", "members")
@@ -197,10 +197,10 @@ func (c *cluster) closedAddress() string {
 }
 
 func (c *cluster) testEviction() {
-	before := c.read("alice/client/agents")
+	before := c.readFile("alice/client/agents")
 	c.expect(0, `two: evicted`, "", "alice", "evict", "two")
 	c.expect(0, `evicted`, "", "alice", "members")
-	if len(c.read("alice/client/state/revocations")) == 0 || bytes.Equal(before, c.read("alice/client/agents")) {
+	if len(c.readFile("alice/client/state/revocations")) == 0 || bytes.Equal(before, c.readFile("alice/client/agents")) {
 		c.t.Error("got the old files, want the eviction in state/revocations and in agents")
 	}
 	c.expect(3, `revoked|evicted`, "", "alice", "--rpc-addr", c.two.RPC, "members")

@@ -59,10 +59,10 @@ func TestWindowsBuild(t *testing.T) {
 		}
 	})
 	c := startCluster(t, wrapper)
-	c.run(t, "commands", (*cluster).testCommands)
-	c.run(t, "renewal", (*cluster).testRenewal)
-	c.run(t, "hints", (*cluster).testHints)
-	c.run(t, "secret of a job", (*cluster).testSecretOfAJob)
-	c.run(t, "public key file", (*cluster).testPublicKeyFile)
-	c.run(t, "eviction", (*cluster).testEviction)
+	c.runSubtest(t, "commands", (*cluster).testCommands)
+	c.runSubtest(t, "renewal", (*cluster).testRenewal)
+	c.runSubtest(t, "hints", (*cluster).testHints)
+	c.runSubtest(t, "secret of a job", (*cluster).testSecretOfAJob)
+	c.runSubtest(t, "public key file", (*cluster).testPublicKeyFile)
+	c.runSubtest(t, "eviction", (*cluster).testEviction)
 }

@@ -40,7 +40,7 @@ func CheckHost(ctx context.Context, home homedir.Home, now time.Time) (found, no
 	all := agent.FindProblems(home, chosen, errors.Join(mistakes, files.CheckMisnamedFiles(), badValues))
 	if owner, ok := home.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
-		h.add(Permissions, problem.OtherUsersHome.New(home, owner))
+		h.addProblem(Permissions, problem.OtherUsersHome.New(home, owner))
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
 	for _, part := range []struct {
@@ -63,7 +63,7 @@ func CheckHost(ctx context.Context, home homedir.Home, now time.Time) (found, no
 	return h.findings, slices.Concat(clockNote(), h.addressNote(chosen))
 }
 
-func (h *host) add(check string, p problem.Problem) {
+func (h *host) addProblem(check string, p problem.Problem) {
 	h.findings = append(h.findings, NewFinding(check, p))
 }
 
@@ -93,7 +93,7 @@ func (h *host) checkExpiry(now time.Time) {
 	if now.After(end) {
 		declared = problem.HomeCertificateExpired
 	}
-	h.add(Certificate, declared.New(h.node, formatDate(end), formatDate(end.Add(pki.ReturnTime))))
+	h.addProblem(Certificate, declared.New(h.node, formatDate(end), formatDate(end.Add(pki.ReturnTime))))
 }
 
 // checkHandlerFolder adds a finding for each file in the folder of handlers that looks like a handler and does not run.
@@ -101,7 +101,7 @@ func (h *host) checkHandlerFolder() {
 	_, skipped := h.settings.WithFolderHandlers(settings.ListFolder(h.homeDir))
 	for _, file := range skipped {
 		if !file.MayBeIntended {
-			h.add(Handlers, problem.HandlerFileSkipped.New(file.Reason, file.Fix))
+			h.addProblem(Handlers, problem.HandlerFileSkipped.New(file.Reason, file.Fix))
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (h *host) checkSpace(dir homedir.StateDir) {
 	if files == 0 {
 		declared = problem.NoInodes
 	}
-	h.add(Disk, declared.New(dir, free>>10, minFreeSpace>>10))
+	h.addProblem(Disk, declared.New(dir, free>>10, minFreeSpace>>10))
 }
 
 // lookupTimeout limits the total time for all DNS lookups.
@@ -144,9 +144,9 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 			err = errors.Join(err, wrong)
 		}
 		if lookUp, ok := errors.AsType[*net.DNSError](err); ok && !lookUp.IsNotFound {
-			h.add(Names, problem.NoNameServer.New(place, err, h.homeDir.Config()))
+			h.addProblem(Names, problem.NoNameServer.New(place, err, h.homeDir.Config()))
 		} else if err != nil {
-			h.add(Names, problem.NameUnknown.New(place, err, h.homeDir.Config()))
+			h.addProblem(Names, problem.NameUnknown.New(place, err, h.homeDir.Config()))
 		}
 	}
 }
