@@ -185,12 +185,10 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, verifyAt time.T
 // convertVerifyError maps an error of crypto/x509 to ErrForeign or ErrProfile. The original text is safe to include,
 // because crypto/x509 quotes untrusted input with %q.
 func convertVerifyError(err error) error {
-	var unknown x509.UnknownAuthorityError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Errorf("certificate is %w: %w", ErrForeign, err)
 	}
-	var invalid x509.CertificateInvalidError
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		switch invalid.Reason {
 		case x509.CANotAuthorizedForThisName:
 			return fmt.Errorf("certificate is %w: %w", ErrForeign, err)

@@ -191,13 +191,9 @@ func (t *Trust) readClaims(message cose.Message) (*Credential, error) {
 // ClaimedKey returns the signing key in a credential without verifying the credential. A caller can use it to
 // find the key that signed an accompanying statement, but must not trust the key. The error wraps ErrProfile.
 func ClaimedKey(raw []byte) (ed25519.PublicKey, error) {
-	message, err := parseCredential(raw)
+	c, err := InspectCredential(raw)
 	if err != nil {
 		return nil, err
-	}
-	c, err := parseClaims(message.Payload)
-	if err != nil {
-		return nil, fmt.Errorf("credential %w: %w", ErrProfile, err)
 	}
 	return c.SigningKey, nil
 }

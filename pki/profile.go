@@ -8,6 +8,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -193,13 +194,10 @@ func (s subject) checkSubject(cert *x509.Certificate) error {
 // checkExtensions compares got and want as sets. The parser has already rejected duplicate extensions.
 func checkExtensions(got []pkix.Extension, want []extension) error {
 	for _, w := range want {
-		found := false
-		for _, g := range got {
-			if g.Id.Equal(w.Id) {
-				found = g.Critical == w.Critical && bytes.Equal(g.Value, w.Value)
-			}
+		isEqual := func(g pkix.Extension) bool {
+			return g.Id.Equal(w.Id) && g.Critical == w.Critical && bytes.Equal(g.Value, w.Value)
 		}
-		if !found {
+		if !slices.ContainsFunc(got, isEqual) {
 			return fmt.Errorf("%s missing or wrong", w.name)
 		}
 	}

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
@@ -37,14 +38,7 @@ type root struct {
 }
 
 // cert returns one of the certificates of the root. All have the same key.
-func (r root) cert() *x509.Certificate {
-	for _, cert := range []*x509.Certificate{r.retirement, r.selfSigned, r.link} {
-		if cert != nil {
-			return cert
-		}
-	}
-	return nil
-}
+func (r root) cert() *x509.Certificate { return cmp.Or(r.retirement, r.selfSigned, r.link) }
 
 func (r root) id() cose.KeyID { return cose.KeyID(r.cert().SubjectKeyId) }
 
@@ -84,8 +78,7 @@ func (r roots) has(cert *x509.Certificate) bool {
 		return true
 	}
 	return slices.ContainsFunc(r.list, func(candidate root) bool {
-		return candidate.selfSigned != nil && cert.Equal(candidate.selfSigned) || candidate.link != nil &&
-			cert.Equal(candidate.link) || candidate.retirement != nil && cert.Equal(candidate.retirement)
+		return cert.Equal(candidate.selfSigned) || cert.Equal(candidate.link) || cert.Equal(candidate.retirement)
 	})
 }
 
