@@ -101,16 +101,10 @@ func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i
 // invitation has not expired. EnrollMint allows inviting nodes and clients, TokenMint only clients. The
 // inviting client must itself have every grant in the invitation. The errors are those of VerifyEvent.
 func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, error) {
-	if len(raw) > MaxEventSize {
-		return nil, fmt.Errorf("invitation of %d bytes: %w", len(raw), ErrMalformed)
-	}
 	var body invitationBody
-	m, err := cose.ParseBody(raw, &body)
-	if err == nil {
-		err = body.checkInvitation()
-	}
+	m, err := parseSigned("invitation", MaxEventSize, raw, &body, body.checkInvitation)
 	if err != nil {
-		return nil, fmt.Errorf("invitation: %w: %w", ErrMalformed, err)
+		return nil, err
 	}
 	token, err := v.verifyClientSignature(m, cose.Context(invitationLabel, v.trust.Cluster()), body.Token, now)
 	if err != nil {

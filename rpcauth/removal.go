@@ -75,7 +75,7 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("removal: %w", err)
 	}
-	issued := time.UnixMilli(int64(body.IssuedAt)).UTC()
+	issued := fromMillis(body.IssuedAt)
 	switch {
 	case issued.After(now.Add(pki.Tolerance)):
 		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano),
@@ -99,19 +99,11 @@ func RemovalTime(raw []byte) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	return time.UnixMilli(int64(body.IssuedAt)).UTC(), nil
+	return fromMillis(body.IssuedAt), nil
 }
 
 func parseRemoval(raw []byte) (m cose.Message, body removalBody, err error) {
-	if len(raw) > MaxEventSize {
-		return m, body, fmt.Errorf("removal of %d bytes: %w", len(raw), ErrMalformed)
-	}
-	if m, err = cose.ParseBody(raw, &body); err == nil {
-		err = body.checkRemoval()
-	}
-	if err != nil {
-		err = fmt.Errorf("removal: %w: %w", ErrMalformed, err)
-	}
+	m, err = parseSigned("removal", MaxEventSize, raw, &body, body.checkRemoval)
 	return m, body, err
 }
 

@@ -118,15 +118,21 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 
 // parseRequest parses and validates a request. It does not verify the signature.
 func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, error) {
-	if len(raw) > k.maxSize {
-		return cose.Message{}, fmt.Errorf("%s of %d bytes: %w", k.noun, len(raw), ErrMalformed)
+	return parseSigned(k.noun, k.maxSize, raw, body, func() error { return k.checkRequestBody(body) })
+}
+
+// parseSigned parses a signed object of at most limit bytes into body, and then calls check to validate body. It does
+// not verify the signature. Errors begin with noun and wrap ErrMalformed.
+func parseSigned(noun string, limit int, raw []byte, body any, check func() error) (cose.Message, error) {
+	if len(raw) > limit {
+		return cose.Message{}, fmt.Errorf("%s of %d bytes: %w", noun, len(raw), ErrMalformed)
 	}
 	m, err := cose.ParseBody(raw, body)
 	if err == nil {
-		err = k.checkRequestBody(body)
+		err = check()
 	}
 	if err != nil {
-		return cose.Message{}, fmt.Errorf("%s: %w: %w", k.noun, ErrMalformed, err)
+		return cose.Message{}, fmt.Errorf("%s: %w: %w", noun, ErrMalformed, err)
 	}
 	return m, nil
 }
