@@ -1,6 +1,7 @@
 package rpcauth
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -137,11 +138,7 @@ func (l *limiter) sourceBucketLocked(now time.Time, source netip.Prefix) *rate.L
 	}
 	if len(l.sources) >= maxSources && now.Sub(l.lastSweep) >= time.Second {
 		l.lastSweep = now
-		for prefix, s := range l.sources {
-			if s.TokensAt(now) >= sourceBurst {
-				delete(l.sources, prefix)
-			}
-		}
+		maps.DeleteFunc(l.sources, func(_ netip.Prefix, s *rate.Limiter) bool { return s.TokensAt(now) >= sourceBurst })
 	}
 	if len(l.sources) >= maxSources {
 		return nil

@@ -64,11 +64,9 @@ func (b *requestBody) commonFields() *requestBody { return b }
 
 // newRequest returns a requestBody with a random id, and with the node names in canonical order.
 func newRequest(rawToken []byte, nodes []string, now, expires time.Time) requestBody {
-	nodes = slices.Clone(nodes)
-	slices.Sort(nodes)
 	return requestBody{
 		ID:        randomID(),
-		Nodes:     slices.Compact(nodes),
+		Nodes:     slices.Compact(slices.Sorted(slices.Values(nodes))),
 		IssuedAt:  uint64(now.UnixMilli()),
 		ExpiresAt: uint64(expires.UnixMilli()),
 		Token:     rawToken,

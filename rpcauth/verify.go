@@ -36,9 +36,8 @@ type Verifier struct {
 
 // cachedToken is a token with a verified signature, together with the key that signed it.
 type cachedToken struct {
-	token  *Token
-	signer cose.KeyID
-	key    ed25519.PublicKey
+	token *Token
+	key   ed25519.PublicKey
 }
 
 // maxCachedTokens is the number of tokens in each of the two generations of the cache. A token has at most
@@ -141,7 +140,7 @@ func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (cachedToken,
 	if err != nil {
 		return cachedToken{}, err
 	}
-	return cachedToken{token, m.KeyID, key}, nil
+	return cachedToken{token, key}, nil
 }
 
 // cachedTokenOrVerify is verifyTokenSignature with a cache, so that a burst of events costs one signature
@@ -153,7 +152,7 @@ func (v *Verifier) cachedTokenOrVerify(raw []byte, now time.Time) (cachedToken, 
 	known, ok := v.tokenCache.Get(digest)
 	v.mu.Unlock()
 	if ok {
-		if key, trusted := v.trust.SignerKey(known.signer, now); trusted && key.Equal(known.key) {
+		if key, trusted := v.trust.SignerKey(known.token.signer, now); trusted && key.Equal(known.key) {
 			return known, nil
 		}
 	}
