@@ -2,7 +2,6 @@ package keyring
 
 import (
 	"crypto/ecdh"
-	"crypto/rand"
 	"errors"
 )
 
@@ -15,12 +14,7 @@ type AgreementKey struct {
 }
 
 // NewAgreementKey generates a random key. The error is ErrLockedMemory.
-func NewAgreementKey() (*AgreementKey, error) {
-	return newAgreementKey(func(raw []byte) error {
-		_, err := rand.Read(raw)
-		return err
-	})
-}
+func NewAgreementKey() (*AgreementKey, error) { return newAgreementKey(fillRandom) }
 
 func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 	memory, err := newLocked(seedSize)

@@ -53,12 +53,9 @@ var (
 // withPath prefixes err with the quoted path. It strips the path from an operating system error, because that
 // path is unquoted and may name a temporary file.
 func withPath(path string, err error) error {
-	var pathErr *fs.PathError
-	var linkErr *os.LinkError
-	switch {
-	case errors.As(err, &pathErr):
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pathErr.Err
-	case errors.As(err, &linkErr):
+	} else if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
 		err = linkErr.Err
 	}
 	return fmt.Errorf("%q: %w", path, err)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -90,12 +91,8 @@ func OpenFile(path string, l *Locker) (*File, error) {
 // isMissingOrUnusable reports whether an error of loadKeyringFile means that the version is missing or unusable, rather
 // than temporarily unreadable.
 func isMissingOrUnusable(err error) bool {
-	for _, lost := range []error{fs.ErrNotExist, ErrWrongKey, ErrDamaged, ErrForeign, ErrTooLarge} {
-		if errors.Is(err, lost) {
-			return true
-		}
-	}
-	return false
+	lost := []error{fs.ErrNotExist, ErrWrongKey, ErrDamaged, ErrForeign, ErrTooLarge}
+	return slices.ContainsFunc(lost, func(target error) bool { return errors.Is(err, target) })
 }
 
 // loadKeyringFile reads the file from, which is path or its previous version, and returns a File for path.
@@ -294,10 +291,7 @@ func (f *File) seal(s state) ([]byte, error) {
 
 // holdsEpoch reports whether the state has an epoch with the number and the same Secret pointer as e.
 func (s state) holdsEpoch(e Epoch) bool {
-	for _, stored := range s.epochs {
-		if stored.Number == e.Number && stored.Secret == e.Secret {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.epochs, func(stored Epoch) bool {
+		return stored.Number == e.Number && stored.Secret == e.Secret
+	})
 }

@@ -105,7 +105,7 @@ func wipeVectorRegisters() {
 }
 
 // moveBytes calls copy with a length that the compiler cannot see. This forces the copy routine of the
-// runtime, which uses the registers that scrub must overwrite.
+// runtime, which uses the registers that wipeVectorRegisters must overwrite.
 //
 //go:noinline
 func moveBytes(to, from []byte) { copy(to, from) }

@@ -127,8 +127,7 @@ func headerOf(raw []byte) ([]byte, error) {
 // openHeader returns the file key, which the caller must wipe.
 func openHeader(header []byte, identity age.Identity) ([]byte, error) {
 	fileKey, err := age.DecryptHeader(header, identity)
-	var noMatch *age.NoIdentityMatchError
-	if errors.As(err, &noMatch) {
+	if noMatch, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return nil, fmt.Errorf("%w; it is sealed with %s", ErrWrongKey, describeKeyType(noMatch.StanzaTypes))
 	}
 	if err != nil {

@@ -64,9 +64,7 @@ func decodePEM(seed, text []byte, prefix string) error {
 		return fmt.Errorf("%w: it does not hold a plain PKCS #8 private key", ErrForeign)
 	case bytes.Contains(rest, []byte("-----BEGIN ")):
 		return fmt.Errorf("%w: it holds more than one private key", ErrForeign)
-	case len(block.Bytes) != derSize:
-		return fmt.Errorf("%w: it does not hold %s", ErrForeign, kindOfKey(prefix))
-	case !bytes.HasPrefix(block.Bytes, []byte(prefix)):
+	case len(block.Bytes) != derSize || !bytes.HasPrefix(block.Bytes, []byte(prefix)):
 		return fmt.Errorf("%w: it does not hold %s", ErrForeign, kindOfKey(prefix))
 	}
 	copy(seed, block.Bytes[len(prefix):])

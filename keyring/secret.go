@@ -26,11 +26,11 @@ type Secret struct {
 }
 
 // NewSecret generates a random secret. The error is ErrLockedMemory.
-func NewSecret() (*Secret, error) {
-	return newSecret(func(raw []byte) error {
-		_, err := rand.Read(raw)
-		return err
-	})
+func NewSecret() (*Secret, error) { return newSecret(fillRandom) }
+
+func fillRandom(raw []byte) error {
+	_, err := rand.Read(raw)
+	return err
 }
 
 // SecretFrom copies raw, which must have SecretSize bytes, into a new secret. It wipes raw, also on an error.
@@ -147,4 +147,20 @@ func (s *Secret) useBytes(f func(raw []byte) error) error {
 func fingerprint(label string, public []byte) string {
 	sum := sha256.Sum256(append([]byte(label+"\x00"), public...))
 	return hex.EncodeToString(sum[:4])
+}
+
+// MAC returns the HMAC-SHA256 of data with the secret as the key. A secret that is used for MAC, such as the
+// knock secret, must have no other use. The error is ErrDestroyed.
+func (s *Secret) MAC(data []byte) ([sha256.Size]byte, error) {
+	var sum [sha256.Size]byte
+	err := s.useBytes(func(raw []byte) error {
+		withErasure(func() {
+			k := &kdf{innerHash: sha256.New(), outerHash: sha256.New()}
+			defer k.wipeHashes()
+			k.computeMAC(raw, data)
+			sum = k.sum
+		})
+		return nil
+	})
+	return sum, err
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/ed25519"
-	"crypto/rand"
 	"errors"
 	"io"
 	"slices"
@@ -20,12 +19,7 @@ type SigningKey struct {
 }
 
 // NewSigningKey generates a random key. The error is ErrLockedMemory.
-func NewSigningKey() (*SigningKey, error) {
-	return newSigningKey(func(seed []byte) error {
-		_, err := rand.Read(seed)
-		return err
-	})
-}
+func NewSigningKey() (*SigningKey, error) { return newSigningKey(fillRandom) }
 
 func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 	memory, err := newLocked(ed25519.PrivateKeySize)

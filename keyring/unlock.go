@@ -54,26 +54,26 @@ func NewMachineLocker(path string) (*Locker, error) {
 // OpenMachineLocker reads a key that NewMachineLocker or "age-keygen -pq" wrote to path. The errors are those
 // of CheckSecretFile, ErrForeign, ErrDamaged, ErrTooLarge and ErrLockedMemory.
 func OpenMachineLocker(path string) (*Locker, error) {
-	return loadLockerFile(path, checkSecret, machineLocker)
+	return loadLockerFile(path, machineLocker)
 }
 
 // OpenIdentityLocker reads a post-quantum ("age-keygen -pq") or X25519 ("age-keygen") age identity. The Locker encrypts
 // only to that identity, because age refuses to mix the two kinds. The errors are those of OpenMachineLocker.
 func OpenIdentityLocker(path string) (*Locker, error) {
-	return loadLockerFile(path, checkSecret, identityLocker)
+	return loadLockerFile(path, identityLocker)
 }
 
 // OpenPassphraseLocker reads a file that contains only a passphrase on one line (see PassphraseTextLocker).
 // The Locker uses the low work factor 15, so the passphrase should be long and random. The errors are those
 // of CheckSecretFile, ErrPassphrase, ErrDamaged for an empty file, ErrTooLarge and ErrLockedMemory.
 func OpenPassphraseLocker(path string) (*Locker, error) {
-	return loadLockerFile(path, checkSecret, passphraseFileLocker)
+	return loadLockerFile(path, passphraseFileLocker)
 }
 
 // OpenCredentialLocker reads a credential file from a service manager, which holds an age identity or a
 // passphrase. The errors are those of OpenIdentityLocker and OpenPassphraseLocker.
 func OpenCredentialLocker(path string) (*Locker, error) {
-	return loadLockerFile(path, checkSecret, func(raw []byte) (*Locker, error) {
+	return loadLockerFile(path, func(raw []byte) (*Locker, error) {
 		var identity bool
 		err := withText(raw, func(text []byte) error {
 			identity = holdsIdentity(text)
@@ -87,8 +87,8 @@ func OpenCredentialLocker(path string) (*Locker, error) {
 }
 
 // loadLockerFile reads the file at path into locked memory, and calls make to create a Locker from the bytes.
-func loadLockerFile(path string, check fileCheck, make func(raw []byte) (*Locker, error)) (*Locker, error) {
-	raw, err := readLocked(path, check)
+func loadLockerFile(path string, make func(raw []byte) (*Locker, error)) (*Locker, error) {
+	raw, err := readLocked(path, checkSecret)
 	if err != nil {
 		return nil, err
 	}
