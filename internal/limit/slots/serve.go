@@ -33,7 +33,10 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 		case ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return
 		default:
-			sleepOrStop(ctx, acceptPause)
+			select {
+			case <-time.After(acceptPause):
+			case <-ctx.Done():
+			}
 			continue
 		}
 		conn, victim := p.allocate(raw)
@@ -41,12 +44,10 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 			// Wait for the evicted handler, which normally returns within a millisecond. Otherwise a flood of
 			// connections could pile up terminating goroutines faster than the CPU can finish them.
 			victim.Close()
-			over := time.NewTimer(evictionTimeout)
 			select {
 			case <-victim.releaseCh:
-			case <-over.C:
+			case <-time.After(evictionTimeout):
 			}
-			over.Stop()
 		}
 		if conn == nil {
 			refused()
@@ -69,15 +70,5 @@ func (p *Pool) closeAll() {
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
 		c.Conn.Close()
-	}
-}
-
-// sleepOrStop waits for d or until ctx is cancelled.
-func sleepOrStop(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
