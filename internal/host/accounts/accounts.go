@@ -57,11 +57,8 @@ func (p getentProgram) lookUpUser(name string) (*user.User, error) {
 		return found, err
 	}
 	// name:password:uid:gid:comment:home:shell
-	fields, problem := p.lookUpEntry("passwd", name, 7)
-	if problem != nil {
-		return nil, fmt.Errorf("%w (%w)", err, problem)
-	}
-	if fields == nil {
+	fields, err := p.lookUpEntry("passwd", name, 7, err)
+	if err != nil {
 		return nil, err
 	}
 	return &user.User{Username: fields[0], Uid: fields[2], Gid: fields[3], Name: fields[4], HomeDir: fields[5]}, nil
@@ -76,11 +73,8 @@ func (p getentProgram) lookUpGroup(name string) (*user.Group, error) {
 		return found, err
 	}
 	// name:password:gid:members
-	fields, problem := p.lookUpEntry("group", name, 4)
-	if problem != nil {
-		return nil, fmt.Errorf("%w (%w)", err, problem)
-	}
-	if fields == nil {
+	fields, err := p.lookUpEntry("group", name, 4, err)
+	if err != nil {
 		return nil, err
 	}
 	return &user.Group{Name: fields[0], Gid: fields[2]}, nil
@@ -113,16 +107,20 @@ func isNumber(name string) bool {
 	return err == nil
 }
 
-// lookUpEntry returns the count fields of an entry, or nil if there is no such entry. It returns an error if
-// getent times out or prints an invalid entry.
-func (p getentProgram) lookUpEntry(database, name string, count int) ([]string, error) {
+// lookUpEntry returns the count fields of an entry. If there is no such entry, it returns the error unknown. If
+// getent times out or prints an invalid entry, the error wraps unknown and adds that reason.
+func (p getentProgram) lookUpEntry(database, name string, count int, unknown error) ([]string, error) {
 	line, err := p.runGetent(database, name)
+	if err != nil {
+		return nil, fmt.Errorf("%w (%w)", unknown, err)
+	}
 	if line == "" {
-		return nil, err
+		return nil, unknown
 	}
 	fields := strings.Split(line, ":")
 	if len(fields) != count || !isNumber(fields[2]) || database == "passwd" && !isNumber(fields[3]) {
-		return nil, fmt.Errorf("`getent %s %s` prints %.100q, which is not a valid entry", database, name, line)
+		return nil, fmt.Errorf("%w (`getent %s %s` prints %.100q, which is not a valid entry)",
+			unknown, database, name, line)
 	}
 	return fields, nil
 }

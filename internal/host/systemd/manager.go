@@ -95,17 +95,11 @@ func (m *Manager) SetStatus(status string) { m.sendStates(status, false) }
 
 // NotifyReloading reports that the service is reloading its settings. Call NotifyReloaded afterwards.
 func (m *Manager) NotifyReloading() {
-	if m != nil {
-		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))
-	}
+	m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))
 }
 
 // NotifyReloaded reports that a reload has ended, whether or not it succeeded.
-func (m *Manager) NotifyReloaded() {
-	if m != nil {
-		m.sendNotification("READY=1")
-	}
-}
+func (m *Manager) NotifyReloaded() { m.sendNotification("READY=1") }
 
 // NotifyStopping reports that the service is shutting down. This starts systemd's stop timeout.
 func (m *Manager) NotifyStopping(status string) {
@@ -114,11 +108,7 @@ func (m *Manager) NotifyStopping(status string) {
 }
 
 // NotifyAlive pings the watchdog (WatchdogSec=).
-func (m *Manager) NotifyAlive() {
-	if m != nil {
-		m.sendNotification("WATCHDOG=1")
-	}
-}
+func (m *Manager) NotifyAlive() { m.sendNotification("WATCHDOG=1") }
 
 // sendStates sends states and the status line. Unless always is true, it sends nothing if the status is unchanged.
 func (m *Manager) sendStates(status string, always bool, states ...string) {
@@ -142,5 +132,7 @@ func (m *Manager) sendStates(status string, always bool, states ...string) {
 
 // sendNotification sends one datagram. It ignores errors, because systemd may not be reading the socket.
 func (m *Manager) sendNotification(states ...string) {
-	_, _ = m.conn.Write([]byte(strings.Join(states, "\n")))
+	if m != nil {
+		_, _ = m.conn.Write([]byte(strings.Join(states, "\n")))
+	}
 }
