@@ -60,3 +60,15 @@ func DialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn
 	}
 	return Dial(ctx, "tcp", to.String())
 }
+
+// InterfaceAddrs is like net.InterfaceAddrs. If Linux refuses netlink sockets, it still returns the IPv4 addresses,
+// each as a network with one address.
+func InterfaceAddrs() ([]net.Addr, error) {
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		if some := listAddrsByIoctl(); len(some) > 0 {
+			return some, nil
+		}
+	}
+	return all, err
+}

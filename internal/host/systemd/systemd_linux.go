@@ -5,6 +5,9 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Log returns the writer for a log that goes to file. If file is the journal, each line gets its priority.
@@ -24,4 +27,11 @@ func IsJournal(file *os.File) bool {
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && fmt.Sprintf("%d:%d", stat.Dev, stat.Ino) == os.Getenv("JOURNAL_STREAM")
+}
+
+// monotonicTime returns CLOCK_MONOTONIC, the clock that systemd uses.
+func monotonicTime() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has this clock
+	return time.Duration(now.Nano())
 }

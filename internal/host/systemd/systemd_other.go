@@ -5,6 +5,7 @@ package systemd
 import (
 	"io"
 	"os"
+	"time"
 )
 
 // Log returns file, because the journal exists only on Linux.
@@ -12,3 +13,6 @@ func Log(file *os.File) io.Writer { return file }
 
 // IsJournal reports whether file is the stream to the journal, which exists only on Linux.
 func IsJournal(*os.File) bool { return false }
+
+// monotonicTime returns 0, because systemd runs only on Linux.
+func monotonicTime() time.Duration { return 0 }

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package systemd
-
-import "time"
-
-// monotonicTime returns 0, because systemd runs only on Linux.
-func monotonicTime() time.Duration { return 0 }
