@@ -133,14 +133,8 @@ func parseInvitation(raw []byte) (Invitation, error) {
 		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one",
 			ErrInvitation)
 	}
-	i, err := parseBody(raw[1 : len(raw)-checksumSize])
-	i.IsShared = raw[0] == sharedVersion
-	return i, err
-}
-
-// parseBody parses the bytes between the version and the checksum.
-func parseBody(raw []byte) (Invitation, error) {
-	var i Invitation
+	i := Invitation{IsShared: raw[0] == sharedVersion}
+	raw = raw[1 : len(raw)-checksumSize]
 	raw = raw[copy(i.Root[:], raw):]
 	raw = raw[copy(i.Secret[:], raw):]
 	i.Ends = time.Unix(int64(binary.BigEndian.Uint32(raw)), 0).UTC()

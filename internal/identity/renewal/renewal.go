@@ -34,13 +34,6 @@ type Renewer struct {
 	Logger *slog.Logger
 }
 
-// scheduledRenewalTime returns a time between half and two thirds of the lifetime of the credential in use. chance is a
-// random number from 0 to 1 that selects the time.
-func (r *Renewer) scheduledRenewalTime(chance float64) time.Time {
-	own := r.currentCredential()
-	return own.Term().Until(own.NotAfter).RenewAt(chance)
-}
-
 // currentCredential returns the credential in use.
 func (r *Renewer) currentCredential() *pki.Credential {
 	own, err := r.Trust.ReadVerified(r.CurrentCredential())
@@ -64,21 +57,21 @@ func (r *Renewer) Run(ctx context.Context) {
 	}
 }
 
-// dueAt returns when to renew the credential in use, which a reload may replace at any time. It returns the
-// zero time if the certificate must be replaced at once.
+// dueAt returns when to renew the credential in use, which a reload may replace at any time. chance is a random
+// number from 0 to 1 that selects a time between half and two thirds of the lifetime.
+//
+// It returns the zero time if the certificate needs another signer, for example because its keeper was revoked. Only
+// members that already know this node still accept such a certificate.
 func (r *Renewer) dueAt(chance float64) time.Time {
-	if r.isIssuerRevoked() {
+	own := r.currentCredential()
+	if r.Trust.IssuerRevoked(own) {
 		return time.Time{}
 	}
-	return r.scheduledRenewalTime(chance)
+	return own.Term().Until(own.NotAfter).RenewAt(chance)
 }
 
 // isRenewalDue reports whether half of the lifetime has passed, or the certificate must be replaced at once.
 func (r *Renewer) isRenewalDue() bool { return !time.Now().Before(r.dueAt(0)) }
-
-// isIssuerRevoked reports whether the certificate in use needs another signer, for example because its keeper
-// was revoked. Only members that already know this node still accept such a certificate.
-func (r *Renewer) isIssuerRevoked() bool { return r.Trust.IssuerRevoked(r.currentCredential()) }
 
 // RenewWithRetries repeats renewal attempts until an attempt succeeds or the renewal is no longer due. It returns false
 // if ctx ends first.

@@ -75,7 +75,7 @@ func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 	}
 	var all []*rpcauth.Token
 	for _, name := range names {
-		if isTokenExpired(name, now) {
+		if expiryOf(name) < now.Unix() {
 			continue
 		}
 		if token := readToken(filepath.Join(string(f), name)); token != nil {
@@ -120,8 +120,6 @@ func (f Folder) listNames() ([]string, error) {
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(expiryOf(a), expiryOf(b)) })
 	return names, nil
 }
-
-func isTokenExpired(name string, now time.Time) bool { return expiryOf(name) < now.Unix() }
 
 // expiryOf returns the expiry in the name of a token file, or 0 for another name.
 func expiryOf(name string) int64 {
