@@ -21,9 +21,6 @@ const (
 
 	// probeInterval is the time after which a call probes all agents again in the background, to learn of evictions.
 	probeInterval = time.Minute
-
-	// probePollInterval is the pause between two checks for a late answer to a probe.
-	probePollInterval = 20 * time.Millisecond
 )
 
 var (
@@ -168,8 +165,27 @@ func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState)
 			f.noteChoice(nil, reasons)
 			return nil, noAgentError(ctx, reasons[0])
 		}
-		time.Sleep(probePollInterval)
+		awaitSilentProbe(ctx, probes, reasons)
 	}
+}
+
+// awaitSilentProbe waits until ctx ends, or until any probe ends whose reason is errSilent.
+func awaitSilentProbe(ctx context.Context, probes []*probe, reasons []error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var waits sync.WaitGroup
+	for i, p := range probes {
+		if reasons[i] == errSilent {
+			waits.Go(func() {
+				select {
+				case <-p.doneCh:
+					cancel()
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
+	waits.Wait()
 }
 
 func isLastResort(reason error) bool { return reason == errStopping || reason == errIsolated }

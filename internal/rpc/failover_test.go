@@ -168,7 +168,11 @@ func TestCallGoesToTheFirstAgentThatAnswers(t *testing.T) {
 		"timeout is short":  {stubAgent{delay: time.Hour}, stubAgent{}, time.Second, "b", time.Second / 2},
 		"only a slow agent": {
 			failing("", errRefused), stubAgent{delay: 3010 * time.Millisecond},
-			time.Minute, "b", 6030 * time.Millisecond,
+			time.Minute, "b", 6020 * time.Millisecond,
+		},
+		"only slow agents": {
+			stubAgent{delay: time.Hour}, stubAgent{delay: 2001 * time.Millisecond},
+			time.Minute, "b", 4002 * time.Millisecond,
 		},
 	} {
 		withStubs(t, []stubAgent{test.first, test.second}, func(t *testing.T, c *stubCluster) {
