@@ -115,11 +115,8 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	defer stream.Close()
 	for {
 		batch, err := stream.Receive()
-		if isAgentStopError(err) {
-			return nil, fmt.Errorf("the agent stopped before the query ended%.0w", io.EOF)
-		}
 		if err != nil {
-			return nil, err
+			return nil, replaceErrorIfStopped(err, "the agent stopped before the query ended")
 		}
 		if batch.GetStart() != nil && to.Began != nil {
 			to.Began(id.String(), prepared)
@@ -156,11 +153,15 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	}
 }
 
-// isAgentStopError reports whether the agent stopped during a call. An agent that shuts down cancels its calls.
-func isAgentStopError(err error) bool {
-	var answer *connect.Error
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.As(err, &answer) && answer.IsRemote() && answer.Code() == connect.CodeCanceled
+// replaceErrorIfStopped returns an error with text that matches io.EOF if the agent has stopped during a stream.
+// Otherwise it returns err. An agent that shuts down cancels its calls.
+func replaceErrorIfStopped(err error, text string) error {
+	answer, ok := errors.AsType[*connect.Error](err)
+	isCanceled := ok && answer.IsRemote() && answer.Code() == connect.CodeCanceled
+	if isCanceled || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%s%.0w", text, io.EOF)
+	}
+	return err
 }
 
 // verifyUnansweredReason returns the reason why a node did not answer. It ignores a reason without a valid signature of

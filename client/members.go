@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"iter"
 	"time"
 
@@ -80,12 +78,8 @@ func (c *Client) streamMembers(ctx context.Context, filter MemberFilter, yield f
 	defer stream.Close()
 	for {
 		// The first message shows that the stream is open, so no change after the first list is lost.
-		_, err := stream.Receive()
-		if isAgentStopError(err) {
-			return fmt.Errorf("the agent has stopped%.0w", io.EOF)
-		}
-		if err != nil {
-			return err
+		if _, err := stream.Receive(); err != nil {
+			return replaceErrorIfStopped(err, "the agent has stopped")
 		}
 		members, err := c.Members(ctx, filter)
 		if err != nil || !yield(members) {

@@ -58,9 +58,8 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 	}
 	c.queue.mu.Lock()
 	c.queue.pendingEvents = append(c.queue.pendingEvents, events...)
-	idle := !c.queue.isSending
 	c.queue.mu.Unlock()
-	if idle && c.queue.tryBecomeSender() {
+	if c.queue.tryBecomeSender() {
 		c.sendPending()
 	}
 	all := make([]Fired, len(reqs))
@@ -160,6 +159,7 @@ func canShareSignature(a, b rpcauth.EventRequest) bool {
 
 func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	c.queue.mu.Lock()
+	defer c.queue.mu.Unlock()
 	var live []*pendingEvent
 	req := events[0].req
 	req.Payload = nil
@@ -173,22 +173,20 @@ func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	now := time.Now()
 	req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, len(live))
 	token, err := homedir.SigningToken(c.currentIdentity.Load(), now)
-	if err == nil {
-		var all []rpcauth.Signed
-		if all, err = rpcauth.SignEvents(c.operator.Key, token, req, now); err != nil {
-			err = fmt.Errorf("%w: %w", ErrEvent, err)
-		}
-		for _, signed := range all {
-			batches = append(batches, signedBatch{signed.Raw, live[:len(signed.IDs)]})
-			for i, id := range signed.IDs {
-				live[i].result.Event = Event{ID: id, LTime: signed.LTime + uint64(i), Signed: signed.Raw}
-			}
-			live = live[len(signed.IDs):]
-		}
-	}
-	c.queue.mu.Unlock()
 	if err != nil {
-		c.queue.finishEvents(live, err)
+		finishEventsLocked(live, err)
+		return nil
+	}
+	all, err := rpcauth.SignEvents(c.operator.Key, token, req, now)
+	for _, signed := range all {
+		batches = append(batches, signedBatch{signed.Raw, live[:len(signed.IDs)]})
+		for i, id := range signed.IDs {
+			live[i].result.Event = Event{ID: id, LTime: signed.LTime + uint64(i), Signed: signed.Raw}
+		}
+		live = live[len(signed.IDs):]
+	}
+	if err != nil {
+		finishEventsLocked(live, fmt.Errorf("%w: %w", ErrEvent, err))
 	}
 	return batches
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -140,11 +139,8 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 	}
 	for {
 		batch, err := stream.Receive()
-		if isAgentStopError(err) {
-			return fmt.Errorf("the agent stopped before the hosts had confirmed the event%.0w", io.EOF)
-		}
 		if err != nil {
-			return err
+			return replaceErrorIfStopped(err, "the agent stopped before the hosts had confirmed the event")
 		}
 		setStates(batch.GetTargets(), StateWaiting)
 		setStates(batch.GetConfirmed(), StateUnknown)

@@ -52,11 +52,8 @@ func (a waitAgent) FollowChanges(ctx context.Context, onChange func(await.Change
 	defer stream.Close()
 	for {
 		change, err := stream.Receive()
-		if isAgentStopError(err) {
-			return fmt.Errorf("the agent stopped before the hosts had finished%.0w", io.EOF)
-		}
 		if err != nil {
-			return a.endWaitIfLost(err)
+			return a.endWaitIfLost(replaceErrorIfStopped(err, "the agent stopped before the hosts had finished"))
 		}
 		onChange(await.Change{Started: change.GetStarted(), Absent: change.GetAbsent()})
 	}
