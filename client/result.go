@@ -57,3 +57,9 @@ func (r HostResult) mergeEarlier(before HostResult) HostResult {
 	}
 	return before
 }
+
+// hasLostRun reports whether a host first reported a pending run, and now reports no handler without a
+// finished run.
+func (r HostResult) hasLostRun(before HostResult) bool {
+	return r.State == StateNoHandler && before.State == StateRunning && before.Runs == 0
+}

@@ -106,9 +106,27 @@ func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
 	return nil
 }
 
-// PrepareRound implements await.Tracker.
+// PrepareRound implements await.Tracker. It sets the results of the hosts in lostRuns. A host that stores its results
+// on disk has no handler, and had not yet matched the event at first. Any other host counts as restarted.
 func (w *handlerWait) PrepareRound(ctx context.Context) error {
-	err := w.resolveLostRuns(ctx, w.lostRuns)
+	if len(w.lostRuns) == 0 {
+		return nil
+	}
+	query := rpcauth.QueryRequest{
+		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{outcome.StorageID()}),
+		Timeout: min(w.client.timeout(), progressTimeout),
+	}
+	_, err := w.client.Ask(ctx, query, QueryCallbacks{Replied: func(r Reply) {
+		counts, err := outcome.DecodeAnswer(r.Payload, 1)
+		if r.Kind != Answer || err != nil || !w.lostRuns[r.Node] {
+			return
+		}
+		result := HostResult{Node: r.Node, State: StateRestarted}
+		if counts[0].Runs > 0 {
+			result.State = StateNoHandler
+		}
+		w.setResult(result)
+	}})
 	for name := range w.lostRuns {
 		w.doubtful[name] = w.hosts[name].State != StateRunning
 	}
