@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"github.com/hashicorp/go-msgpack/v2/codec"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
@@ -89,3 +90,6 @@ func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string
 	_, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.UpdateTags, req)
 	return err
 }
+
+// Codec returns the MessagePack settings of Serf's RPC, which encode strings and byte slices as different types.
+func Codec() *codec.MsgpackHandle { return &codec.MsgpackHandle{WriteExt: true} }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -142,17 +143,9 @@ func (c *Config) mergeValue(o option, value any) {
 		maps.Copy(all, c.settingTable(o.key))
 		maps.Copy(all, value)
 		c.values[o.key] = all
-	case string:
-		if value != "" {
+	default:
+		if !slices.Contains([]any{"", 0, false}, value) {
 			c.values[o.key] = value
-		}
-	case int:
-		if value != 0 {
-			c.values[o.key] = value
-		}
-	case bool:
-		if value {
-			c.values[o.key] = true
 		}
 	}
 }
@@ -175,4 +168,24 @@ func (c Config) settingList(key string) []string { l, _ := c.values[key].([]stri
 func (c Config) settingTable(key string) map[string]string {
 	t, _ := c.values[key].(map[string]string)
 	return t
+}
+
+// addLineNumber adds the line number to an error that package json has returned for content.
+func addLineNumber(err error, content []byte) error {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("line %d: %w", findLine(content, int(syntax.Offset)), err)
+	}
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("line %d: %w", findLine(content, int(mismatch.Offset)), err)
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		end := len(bytes.TrimRight(content, " \t\r\n"))
+		return fmt.Errorf("%w in line %d: a closing brace or quote is missing", err, findLine(content, end))
+	}
+	return err
+}
+
+// findLine returns the line number of the last byte before offset.
+func findLine(content []byte, offset int) int {
+	return 1 + bytes.Count(content[:min(max(offset-1, 0), len(content))], []byte("\n"))
 }

@@ -160,7 +160,7 @@ func (t *translation) clampDurations() {
 	} {
 		key, text := bounds.key, t.settingText(bounds.key)
 		wanted, err := time.ParseDuration(text)
-		if text == "" || err != nil {
+		if err != nil {
 			continue
 		}
 		o, _ := optionOf(key)
