@@ -14,12 +14,9 @@ import (
 // offers no names and prints no error.
 const completionTimeout = time.Second
 
-// completer is a function that returns candidates for shell completion. A tab separates a candidate
+// completeFrom returns a function that offers the results of list and no file names. A tab separates a result
 // from its description.
-type completer func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective)
-
-// completeFrom returns a completer that offers the results of list and no file names.
-func completeFrom(list func(args []string) []string) completer {
+func completeFrom(list func(args []string) []string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return list(args), cobra.ShellCompDirectiveNoFileComp
 	}
@@ -27,7 +24,7 @@ func completeFrom(list func(args []string) []string) completer {
 
 // completeMembers completes the first count arguments with member names. If statuses are given, it offers
 // only members that have one of them.
-func (e *env) completeMembers(count int, statuses ...string) completer {
+func (e *env) completeMembers(count int, statuses ...string) cobra.CompletionFunc {
 	return completeFrom(func(args []string) []string {
 		if len(args) >= count {
 			return nil
@@ -37,7 +34,7 @@ func (e *env) completeMembers(count int, statuses ...string) completer {
 }
 
 // completeRevocable completes the arguments of evict and ban: an optional kind, then the name of a node or client.
-func (e *env) completeRevocable() completer {
+func (e *env) completeRevocable() cobra.CompletionFunc {
 	return completeFrom(func(args []string) []string {
 		switch {
 		case len(args) == 0:
@@ -70,7 +67,7 @@ func (e *env) completeNodeFlag(cmd *cobra.Command, flag string) {
 }
 
 // completeBannedNames completes an argument with banned names.
-func (e *env) completeBannedNames() completer {
+func (e *env) completeBannedNames() cobra.CompletionFunc {
 	return completeFrom(func(args []string) (names []string) {
 		if len(args) > 0 {
 			return nil

@@ -7,18 +7,14 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // askReachability asks the members, through the agent, whether they can reach the agent's host and each
 // other. The result is empty if the call fails, as it does with older agents.
 func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
+	answer, _ := rpc.CallWithTimeout(ctx, s.timeout, s.ProbeMembers, new(secgossipv1.ProbeMembersRequest))
 	all := []doctor.ProbeReport{}
-	answer, err := s.ProbeMembers(ctx, new(secgossipv1.ProbeMembersRequest))
-	if err != nil {
-		return all
-	}
 	for _, p := range answer.GetProbes() {
 		h := doctor.ProbeReport{
 			Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays()),

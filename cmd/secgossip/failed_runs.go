@@ -19,12 +19,12 @@ import (
 // failingRun is a failed handler run that is still listed as a problem, with its output. All strings are
 // escaped for a terminal.
 type failingRun struct {
-	Nodes  []string  `json:"nodes"` // hosts on which the run failed with this output
-	Event  string    `json:"event"`
-	Begin  time.Time `json:"begin"`
-	Result string    `json:"result"`
-	Output string    `json:"output"`
-	Notes  []string  `json:"notes"`
+	Nodes  []string // hosts on which the run failed with this output
+	Event  string
+	Begin  time.Time
+	Result string
+	Output string
+	Notes  []string
 }
 
 const (
@@ -96,7 +96,7 @@ func (s *session) failingRuns(ctx context.Context, view clusterView, hosts []str
 		add(view.Health.Node, answer.GetRuns())
 	}
 	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, view.memberViews()) == nil {
-		if _, err := s.queryHandlerRuns(ctx, others, req, add); err != nil {
+		if err := s.queryHandlerRuns(ctx, others, req, add); err != nil {
 			return nil, err
 		}
 	}
@@ -122,17 +122,16 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	return joined
 }
 
-// queryHandlerRuns queries hosts for their handler runs, and returns the hosts that did not answer. All members must
-// support the query; see checkVersions.
+// queryHandlerRuns queries hosts for their handler runs. All members must support the query; see checkVersions.
 func (s *session) queryHandlerRuns(
 	ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest,
 	take func(node string, runs []*secgossipv1.Run),
-) (missing []string, err error) {
+) error {
 	question, err := proto.Marshal(req)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return s.Ask(ctx, rpcauth.QueryRequest{
+	_, err = s.Ask(ctx, rpcauth.QueryRequest{
 		Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout),
 	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
@@ -142,6 +141,7 @@ func (s *session) queryHandlerRuns(
 			}
 		},
 	})
+	return err
 }
 
 // runsOfHost queries one host for its handler runs.
@@ -152,7 +152,7 @@ func (s *session) runsOfHost(
 		return nil, err
 	}
 	answered := false
-	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, hostRuns []*secgossipv1.Run) {
+	err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, hostRuns []*secgossipv1.Run) {
 		runs, answered = hostRuns, true
 	})
 	if err == nil && !answered {

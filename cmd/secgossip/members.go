@@ -44,6 +44,7 @@ type memberFilter struct {
 
 	nameRE, statusRE *regexp.Regexp
 	tagREs           map[string]*regexp.Regexp
+	request          *secgossipv1.ListMembersRequest // the same filter for the agent
 }
 
 func newMembersCmd(e *env) *cobra.Command {
@@ -68,7 +69,7 @@ func newMembersCmd(e *env) *cobra.Command {
 			}
 			return e.callAgentOrSnapshot(cmd.Context(),
 				func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
-					answer, err := agent.ListMembers(ctx, filter.request())
+					answer, err := agent.ListMembers(ctx, filter.request)
 					if err != nil {
 						return err
 					}
@@ -101,16 +102,6 @@ func newMembersCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// request returns the filter as an RPC request. compileFilter must have validated the filter.
-func (f *memberFilter) request() *secgossipv1.ListMembersRequest {
-	req := &secgossipv1.ListMembersRequest{Name: f.name, Status: f.status, Tags: make(map[string]string)}
-	for _, text := range f.tags {
-		name, expression, _ := scalar.ParsePair(text)
-		req.Tags[name] = expression
-	}
-	return req
-}
-
 func (f *memberFilter) compileFilter() error {
 	var err error
 	if f.nameRE, err = wholeMatch("--name", f.name); err != nil {
@@ -123,6 +114,7 @@ func (f *memberFilter) compileFilter() error {
 		return err
 	}
 	f.tagREs = make(map[string]*regexp.Regexp)
+	f.request = &secgossipv1.ListMembersRequest{Name: f.name, Status: f.status, Tags: make(map[string]string)}
 	for _, text := range f.tags {
 		name, expression, err := scalar.ParsePair(text)
 		if err != nil {
@@ -134,6 +126,7 @@ func (f *memberFilter) compileFilter() error {
 		if f.tagREs[name], err = wholeMatch("--tag "+name, expression); err != nil {
 			return err
 		}
+		f.request.Tags[name] = expression
 	}
 	return nil
 }

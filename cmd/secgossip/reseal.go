@@ -6,34 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
-
-// unlockFlags adds the flags for the secret that decrypts the node's key files.
-func unlockFlags(cmd *cobra.Command, unlock *homedir.Unlock) {
-	f := cmd.Flags()
-	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "",
-		"decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
-	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "",
-		"decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
-}
-
-// unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
-// of the home.
-func unlockOf(home homedir.Home, flags homedir.Unlock) (homedir.Unlock, error) {
-	if err := flags.Check(); err != nil {
-		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
-	}
-	if flags.Set() {
-		return flags, nil
-	}
-	unlock, err := settings.UnlockOf(home)
-	if err != nil {
-		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
-	}
-	return unlock, nil
-}
 
 func newResealCmd(e *env) *cobra.Command {
 	var from, to homedir.Unlock

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -13,10 +11,7 @@ import (
 // a group can lose hundreds in a day.
 func vanishedText(names []string) string {
 	const most = 8
-	list := strings.Join(convertAll(names[:min(len(names), most)], safeText), ", ")
-	if len(names) > most {
-		list += fmt.Sprintf(" and %d more", len(names)-most)
-	}
+	list := listSomeHosts(convertAll(names, safeText), most)
 	return "these temporary hosts have vanished, and are no longer expected: " + list
 }
 

@@ -49,7 +49,7 @@ func (p page) valueLines() []string {
 }
 
 func describeGroup(g activity.Group) string {
-	text, nodes := shorten(g.Text, maxCellWidth), listSomeHosts(g.Nodes)
+	text, nodes := shorten(g.Text, maxCellWidth), listSomeHosts(g.Nodes, maxNamedHosts)
 	switch g.State {
 	case activity.Failed:
 		return fmt.Sprintf("%s FAILED on %s", text, nodes)
@@ -105,10 +105,10 @@ func (p page) changeLines(limit int) []string {
 func outcomeText(c activity.Change) string {
 	var parts []string
 	if nodes := c.Nodes(activity.Failed); len(nodes) > 0 {
-		parts = append(parts, "FAILED on "+listSomeHosts(nodes))
+		parts = append(parts, "FAILED on "+listSomeHosts(nodes, maxNamedHosts))
 	}
 	if nodes := c.Nodes(activity.Repaired); len(nodes) > 0 {
-		parts = append(parts, "failed on "+listSomeHosts(nodes)+" (repaired)")
+		parts = append(parts, "failed on "+listSomeHosts(nodes, maxNamedHosts)+" (repaired)")
 	}
 	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
 		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
@@ -124,9 +124,10 @@ func outcomeText(c activity.Change) string {
 	return "[" + strings.Join(parts, ", ") + "] "
 }
 
-func listSomeHosts(nodes []string) string {
-	text := strings.Join(nodes[:min(len(nodes), maxNamedHosts)], ", ")
-	if more := len(nodes) - maxNamedHosts; more > 0 {
+// listSomeHosts names at most limit hosts, and counts the other hosts.
+func listSomeHosts(nodes []string, limit int) string {
+	text := strings.Join(nodes[:min(len(nodes), limit)], ", ")
+	if more := len(nodes) - limit; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text

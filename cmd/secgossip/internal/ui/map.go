@@ -20,6 +20,9 @@ func PlaceHosts(hosts []Host) {
 			places, vectors = append(places, h.Place), append(vectors, h.Place.Vector)
 		}
 	}
+	if len(places) == 0 {
+		return
+	}
 	centred := centerPoints(vectors)
 	first := principalAxis(centred, nil)
 	second := principalAxis(centred, first)
@@ -29,9 +32,6 @@ func PlaceHosts(hosts []Host) {
 }
 
 func centerPoints(points [][]float64) [][]float64 {
-	if len(points) == 0 {
-		return nil
-	}
 	middle := make([]float64, len(points[0]))
 	for _, p := range points {
 		for d := range middle {
@@ -50,9 +50,6 @@ func centerPoints(points [][]float64) [][]float64 {
 // principalAxis returns the direction in which the points spread most. If the last argument is not nil, the result
 // is orthogonal to that axis. The method is power iteration on the covariance matrix.
 func principalAxis(points [][]float64, not []float64) []float64 {
-	if len(points) == 0 {
-		return nil
-	}
 	direction := make([]float64, len(points[0]))
 	for d := range direction {
 		direction[d] = 1 / float64(d+1) // an arbitrary start that is unlikely to be orthogonal to the result
