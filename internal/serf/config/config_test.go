@@ -154,3 +154,15 @@ func TestFlagsOfSerfsAgentAreTranslated(t *testing.T) {
 		}
 	}
 }
+
+func TestTagsFileMayHoldNull(t *testing.T) {
+	c, err := parseFirstValue([]byte(`{"tags_file": "tags", "tags": {"zone": "a"}, "role": "db"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _, err := c.Translate(Host{Open: func(string) ([]byte, error) { return []byte("null\n"), nil }})
+	want := map[string]any{"tag": map[string]string{"zone": "a", "role": "db"}}
+	if !cmp.Equal(got, want) || err != nil {
+		t.Errorf("got %v and %v, want %v", got, err, want)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -101,7 +102,9 @@ func (t *translation) addImpliedTags(host Host) {
 	if path := t.settingText("tags_file"); path != "" {
 		content, err := host.Open(path)
 		if err == nil {
-			err = addLineNumber(json.Unmarshal(content, &tags), content)
+			var inFile map[string]string // nil if the file holds null
+			err = addLineNumber(json.Unmarshal(content, &inFile), content)
+			maps.Copy(tags, inFile)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -114,9 +117,7 @@ func (t *translation) addImpliedTags(host Host) {
 				"its tags were taken over; those that clients set from now on are kept in the state directory")
 		}
 	}
-	for name, value := range t.settingTable("tags") {
-		tags[name] = value
-	}
+	maps.Copy(tags, t.settingTable("tags"))
 	if role := t.settingText("role"); role != "" {
 		tags["role"] = role
 	}
