@@ -27,12 +27,17 @@ type search struct {
 }
 
 // listScenarios returns a scenario for each seed. Without seeds, it returns the story of base or the fixed suite.
-func listScenarios(base scenario, seeds []int) (all []scenario) {
+// If hasAll is true, the suite includes furtherSeeds.
+func listScenarios(base scenario, seeds []int, hasAll bool) (all []scenario) {
 	if len(seeds) == 0 && base.story == "" {
 		for _, name := range slices.Sorted(maps.Keys(stories)) {
 			all = append(all, scenario{seed: 1, story: name})
 		}
-		seeds, _ = parseNumbers(fixedSeeds) // a constant
+		list := fixedSeeds
+		if hasAll {
+			list += "," + furtherSeeds
+		}
+		seeds, _ = parseNumbers(list) // constants
 	} else if len(seeds) == 0 {
 		seeds = []int{1}
 	}

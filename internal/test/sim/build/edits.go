@@ -33,6 +33,10 @@ var replacements = []replacement{
 	{"go/runtime/proc.go", "newg = malg(stackMin)", "newg = malg(simStackSize)"},
 	{"go/runtime/stack.go", "startingStackSize uint32 = fixedStack", "startingStackSize uint32 = simStackSize"},
 
+	// The added files cache the results of these pure functions.
+	{"go/crypto/x509/parser.go", "func parseCertificate(", "func simParseCertificate("},
+	{"pki/profile.go", "func checkProfile(", "func simCheckProfile("},
+
 	{"go/crypto/internal/fips140/drbg/rand.go", "\t\"io\"\n", "@\t\"runtime\"\n"},
 	{"go/os/signal/signal.go", "\t\"os\"\n", "@\t\"runtime\"\n"},
 	{"keyring/locker.go", "minWorkFactor     = 15", "minWorkFactor = 1"},
@@ -67,6 +71,7 @@ var prologues = []prologue{
 	{"go/runtime", "gcComputeStartingStackSize", "return"},
 	{"go/runtime", "shrinkstack", "return"},
 	divertCall("go/internal/poll", "pollDesc.init", "syscall.EPERM"),
+	{"keyring", "newLocked", "if $1 > 0 { return lockedBuffer{&unlockedMemory{data: make([]byte, $1)}}, nil }"},
 
 	// The simulator has no attacker, so public-key cryptography would only cost time.
 	{"go/crypto/ed25519", "newKeyFromSeed", "copy($1, $2); copy($1[SeedSize:], simPublicKey($2)); return"},
@@ -151,6 +156,8 @@ var added = map[string]string{
 	"go/syscall/sim.go":                 "syscall",
 	"go/net/sim.go":                     "net",
 	"go/crypto/ed25519/sim.go":          "ed25519",
+	"go/crypto/x509/sim.go":             "x509",
+	"pki/sim.go":                        "pki",
 	"secgossip/sim.go":                  "node",
 	"cmd/secgossip/main.go":             "main",
 	"internal/agent/spawn_linux.go":     "spawn",
@@ -159,9 +166,9 @@ var added = map[string]string{
 
 // portable lists the files for which the simulator uses the product's variant for other systems than Linux.
 var portable = []string{
-	"internal/agent/trim", "internal/host/disk/rename", "internal/agent/netprocess/confine",
+	"internal/agent/trim", "internal/host/disk/disk", "internal/agent/netprocess/confine",
 	"internal/host/ports/ports", "internal/agent/runner/account", "internal/agent/runner/folder",
-	"internal/host/suspend/boot", "internal/host/systemd/clock",
+	"internal/host/suspend/boot", "internal/host/systemd/systemd",
 	"keyring/harden", "keyring/volume", "secgossip/internal/members/endpoints",
 }
 
