@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/secgossip/internal/events"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -43,11 +44,11 @@ type Event = events.Event
 var (
 	// ErrBusy is returned if events arrive faster than this node can accept them. The event was not accepted, so it
 	// is safe to fire it again. Follow returns ErrBusy if too many calls of Follow are waiting.
-	ErrBusy = events.ErrBusy
+	ErrBusy = persist.ErrBusy
 
 	// ErrTooLarge is returned if an event does not fit in one datagram. The event contains the token, so a
 	// shorter payload or fewer grants help.
-	ErrTooLarge = events.ErrTooLarge
+	ErrTooLarge = persist.ErrTooLarge
 
 	// ErrPayload is returned if a payload does not match the digest and size in its event. Fire and FireAll return
 	// it for an event with a large payload, which needs FireLarge.
@@ -58,17 +59,17 @@ var (
 	ErrTogether = events.ErrTogether
 	// ErrPunctuation is returned if an older member would reject an event or query, because its name or a
 	// grant of its client contains ':' or '@'.
-	ErrPunctuation = events.ErrPunctuation
+	ErrPunctuation = persist.ErrPunctuation
 
 	// ErrNotYours is returned if a client submits an event that another client signed.
-	ErrNotYours = events.ErrNotYours
+	ErrNotYours = persist.ErrNotYours
 
 	// ErrStale is returned if an event is older than the journal of this node, so that the node cannot detect
 	// a replay. This happens if the journal is in memory, or was lost or damaged.
-	ErrStale = events.ErrStale
+	ErrStale = persist.ErrStale
 
 	// ErrDuplicate is returned if the same event was accepted before.
-	ErrDuplicate = events.ErrDuplicate
+	ErrDuplicate = persist.ErrDuplicate
 )
 
 // Fire sends a signed event to the members, and delivers it locally if this node is a target. raw is the result of

@@ -24,8 +24,8 @@ func TestFullBacklogRefusesEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &Bus{log: l}
-	if err := b.reserveRoomForEvent(Event{}, nil); !errors.Is(err, ErrBusy) {
-		t.Errorf("got %v, want ErrBusy", err)
+	if err := b.reserveRoomForEvent(Event{}, nil); !errors.Is(err, persist.ErrBusy) {
+		t.Errorf("got %v, want persist.ErrBusy", err)
 	}
 }
 
@@ -40,8 +40,8 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 			t.Fatal(err)
 		}
 		raw := bytes.Repeat([]byte{1}, ed25519.PublicKeySize)
-		if err := b.FireAll([][]byte{raw}, ed25519.PublicKey(raw))[0]; !errors.Is(err, ErrBusy) {
-			t.Errorf("got %v, want ErrBusy", err)
+		if err := b.FireAll([][]byte{raw}, ed25519.PublicKey(raw))[0]; !errors.Is(err, persist.ErrBusy) {
+			t.Errorf("got %v, want persist.ErrBusy", err)
 		}
 		b.acceptMu.Lock()
 		b.tasks.Go(b.acceptLoop) // starts only after the client has given up
@@ -61,8 +61,8 @@ func TestTooLargeAnEventIsRefused(t *testing.T) {
 		Self:     local.Self{Now: time.Now},
 		Verifier: verifierFunc(func([]byte, time.Time) (Event, error) { return Event{}, nil }),
 	}}
-	if _, err := b.prepareArrival(make([]byte, wire.MaxEventRaw+1), nil, key); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("got %v, want ErrTooLarge", err)
+	if _, err := b.prepareArrival(make([]byte, wire.MaxEventRaw+1), nil, key); !errors.Is(err, persist.ErrTooLarge) {
+		t.Errorf("got %v, want persist.ErrTooLarge", err)
 	}
 }
 
@@ -88,8 +88,8 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 		})
 		key := ed25519.PublicKey(append([]byte{1}, make([]byte, ed25519.PublicKeySize-1)...))
 		for i, err := range b.FireAll([][]byte{{1}, {2}, {3}}, key) {
-			if !errors.Is(err, ErrBusy) {
-				t.Errorf("event %d: got %v, want %v", i, err, ErrBusy)
+			if !errors.Is(err, persist.ErrBusy) {
+				t.Errorf("event %d: got %v, want %v", i, err, persist.ErrBusy)
 			}
 		}
 		time.Sleep(time.Minute)
@@ -115,7 +115,7 @@ func TestEventsAreWithdrawnFromTheLastOneOn(t *testing.T) {
 		}
 		problems := make([]error, len(all))
 		b.awaitAll(all, problems)
-		if want := []error{nil, nil, ErrBusy, ErrBusy, ErrBusy}; !slices.Equal(problems, want) {
+		if want := []error{nil, nil, persist.ErrBusy, persist.ErrBusy, persist.ErrBusy}; !slices.Equal(problems, want) {
 			t.Errorf("got %v, want %v", problems, want)
 		}
 	})

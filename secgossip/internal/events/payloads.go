@@ -76,11 +76,11 @@ const (
 
 // errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps ErrBusy.
 var errPayloadsFull = fmt.Errorf("%w: the limit of %d large payloads or %d MiB per minute is reached",
-	ErrBusy, maxPayloads, maxPayloadBytes>>20)
+	persist.ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
 // errClientPayloadsFull is returned if the recent payloads of one client exceed its share. It wraps ErrBusy.
 var errClientPayloadsFull = fmt.Errorf(
-	"%w: this client has reached its limit of %d large payloads or %d MiB per minute", ErrBusy,
+	"%w: this client has reached its limit of %d large payloads or %d MiB per minute", persist.ErrBusy,
 	clientShare(maxPayloads), clientShare(maxPayloadBytes>>20))
 
 // clientShare returns the part of a limit that one client may use. Payloads that were loaded from disk count
@@ -307,7 +307,7 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	case <-p.writeToken:
 		defer func() { p.writeToken <- struct{}{} }()
 	case <-timer.C:
-		return ErrBusy
+		return persist.ErrBusy
 	}
 	next := &storedPayload{digest: digest, client: client, size: len(content), expiresAt: expires, storedAt: now}
 	p.mu.Lock()
@@ -414,7 +414,7 @@ func (p *payloads) expire(now time.Time) {
 // toward the share of client. The caller must have checked the digest. The error is ErrBusy or a write error.
 func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
 	err := b.payloads.put(client, digest, content, expires, b.config.Now())
-	if !errors.Is(err, ErrBusy) {
+	if !errors.Is(err, persist.ErrBusy) {
 		b.config.WriteFailures.RecordResult(PayloadFiles, err)
 	}
 	return err

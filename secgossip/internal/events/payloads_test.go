@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -82,8 +83,8 @@ func TestPayloadsAreBounded(t *testing.T) {
 		}
 		one := testPayload(1000, 1000)
 		late := now.Add(MinPayloadEvictionAge - time.Millisecond)
-		if err := p.put(clientOf(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, ErrBusy) || p.hasRoom(clientOf(one), 1000, late) {
-			t.Errorf("one more: got %v, and room is %t; want ErrBusy", err, p.hasRoom(clientOf(one), 1000, late))
+		if err := p.put(clientOf(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, persist.ErrBusy) || p.hasRoom(clientOf(one), 1000, late) {
+			t.Errorf("one more: got %v, and room is %t; want persist.ErrBusy", err, p.hasRoom(clientOf(one), 1000, late))
 		}
 		p.mustPut(t, testPayload(3, 1000), now.Add(2*time.Hour), late) // only extends the expiry of a stored payload
 		later := now.Add(MinPayloadEvictionAge)
@@ -144,7 +145,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 		oldest := must(put(flood))(t)
 		for i := 1; i < 16; i++ {
 			_, err := put(flood)
-			if busy := errors.Is(err, ErrBusy); busy != (i >= 12) || p.hasRoom(flood, 1000, now) != (i < 11) {
+			if busy := errors.Is(err, persist.ErrBusy); busy != (i >= 12) || p.hasRoom(flood, 1000, now) != (i < 11) {
 				t.Errorf("%s: payload %d of one client: %v, and there is room for more: %t", claim, i, err, p.hasRoom(flood, 1000, now))
 			}
 		}
@@ -310,7 +311,7 @@ func TestPayloadThatCannotBeWrittenIsNotStored(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	p := newPayloads(filepath.Join(t.TempDir(), "gone"))
 	content := testPayload(1, 600)
-	if err := p.put(clientOf(content), sha256.Sum256(content), content, now.Add(time.Hour), now); err == nil || errors.Is(err, ErrBusy) {
+	if err := p.put(clientOf(content), sha256.Sum256(content), content, now.Add(time.Hour), now); err == nil || errors.Is(err, persist.ErrBusy) {
 		t.Errorf("got %v, want what writing gave", err)
 	}
 	if p.has(sha256.Sum256(content), 600) {

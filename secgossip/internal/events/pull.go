@@ -205,7 +205,7 @@ func (b *Bus) downloadPayload(w *pull, from *guard.Peer) {
 	content, err := b.transport.Pull(b.ctx, from, w.event.Digest, w.event.Size)
 	if err == nil {
 		err = b.StorePayload(w.event.ClientKey, w.event.Digest, content, w.event.Expires)
-		if err != nil && !errors.Is(err, ErrBusy) {
+		if err != nil && !errors.Is(err, persist.ErrBusy) {
 			b.counts.writeFailures.Add(1)
 		}
 	}

@@ -170,8 +170,8 @@ func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 				t.Fatal("there is no room for one")
 			}
 		}
-		if err := tryOne(); !errors.Is(err, ErrBusy) {
-			t.Errorf("one more than %d: got %v, want ErrBusy", many.most, err)
+		if err := tryOne(); !errors.Is(err, persist.ErrBusy) {
+			t.Errorf("one more than %d: got %v, want persist.ErrBusy", many.most, err)
 		}
 	}
 }

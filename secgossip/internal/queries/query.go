@@ -2,7 +2,10 @@ package queries
 
 import (
 	"errors"
+	"fmt"
 	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // ID identifies a query. It is a hash that includes the client's key, so that a client cannot use the id of
@@ -52,11 +55,11 @@ var ErrNoQuery = errors.New("no such query waits for an answer")
 // ErrOrigin is returned if a client submits a query that names another node as its origin.
 var ErrOrigin = errors.New("query was signed for submission at another node")
 
-// refusal wraps an error that queries share with events, such as persist.ErrDuplicate, in a message about queries.
-type refusal struct {
-	text string
-	kind error
-}
-
-func (r *refusal) Error() string { return r.text }
-func (r *refusal) Unwrap() error { return r.kind }
+// These errors wrap the errors that queries share with events, in a message about queries.
+var (
+	errNotYours  = fmt.Errorf("query was signed by another client%.0w", persist.ErrNotYours)
+	errBusy      = fmt.Errorf("too many queries at once; try again%.0w", persist.ErrBusy)
+	errDuplicate = fmt.Errorf("query was accepted before%.0w", persist.ErrDuplicate)
+	errStale     = fmt.Errorf("query is older than the journal of this node, so it may be a replay; ask again%.0w",
+		persist.ErrStale)
+)

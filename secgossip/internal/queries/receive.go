@@ -1,9 +1,11 @@
 package queries
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"time"
 
@@ -115,11 +117,7 @@ func (x *Exchange) expireAndResend(now time.Time) bool {
 			open = append(open, h)
 		}
 	}
-	for id, a := range x.clientQueries {
-		if now.After(a.forgetAt) {
-			delete(x.clientQueries, id)
-		}
-	}
+	maps.DeleteFunc(x.clientQueries, func(_ ID, a *Asked) bool { return now.After(a.forgetAt) })
 	x.mu.Unlock()
 	for _, h := range open {
 		x.sendReplies(h, now)
@@ -134,10 +132,8 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 		return Query{}, err
 	}
 	if len(raw) > wire.MaxQueryRaw {
-		return Query{}, &refusal{
-			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d",
-				len(raw), wire.MaxQueryRaw), persist.ErrTooLarge,
-		}
+		return Query{}, fmt.Errorf("query is too large: %d bytes with signature and token, at most %d%.0w",
+			len(raw), wire.MaxQueryRaw, persist.ErrTooLarge)
 	}
 	// The deadline uses the monotonic clock, so that a change of the host's clock cannot keep a query open.
 	left := min(query.Timeout, query.Expires.Sub(x.config.Now()))
@@ -172,21 +168,16 @@ func (x *Exchange) handleQuery(raw []byte) {
 // than the new journal are rejected.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.StartTime(x.config.Now()).Add(-pki.Tolerance)) {
-		return &refusal{
-			"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale,
-		}
+		return errStale
 	}
 	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}
 	if (h.isForThisNode || query.Relay > 0) && !x.trackQuery(h) {
-		return &refusal{"too many queries at once; try again", persist.ErrBusy}
+		return errBusy
 	}
 	fresh, err := x.recordQuery(query)
 	if err != nil || !fresh {
 		x.forgetQuery(h)
-		if err == nil {
-			err = &refusal{"query was accepted before", persist.ErrDuplicate}
-		}
-		return err
+		return cmp.Or(err, errDuplicate)
 	}
 	x.counts.acceptedQueries.Add(1)
 	x.config.Clocks.WitnessQuery(query.LTime)

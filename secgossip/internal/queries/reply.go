@@ -57,10 +57,8 @@ func (x *Exchange) acknowledgeAndDeliver(h *acceptedQuery) {
 // The error is ErrNoQuery or persist.ErrTooLarge.
 func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
-		return &refusal{
-			fmt.Sprintf("answer is too large: %d bytes, at most %d", len(payload), reply.MaxPayload),
-			persist.ErrTooLarge,
-		}
+		return fmt.Errorf("answer is too large: %d bytes, at most %d%.0w",
+			len(payload), reply.MaxPayload, persist.ErrTooLarge)
 	}
 	return x.sendFinalReply(id, reply.Answer, payload)
 }
