@@ -139,7 +139,7 @@ func (d dispatcher) NoteRevocations(revocations [][]byte) {
 	d.members.ReportEvictions()
 	d.values.Recheck()
 	d.firstSeen.AddRevocations(revocations)
-	d.revocationGossip.SpreadEach(revocations)
+	d.queues.revocations.SpreadEach(revocations)
 	d.reportRevocations(revocations)
 	if revocations == nil {
 		d.applyTrustLists()

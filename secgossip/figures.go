@@ -58,7 +58,7 @@ func (n *Node) Figures() Figures {
 // counters returns the counters of all parts of the node, by metric name.
 func (n *Node) counters() map[string]uint64 {
 	all := map[string]uint64{
-		"statements_bad":  n.rotator.DroppedPacketCount(),
+		"statements_bad":  n.queues.epochs.DroppedPackets.Load() + n.queues.revocations.DroppedPackets.Load(),
 		"notices_dropped": n.notices.droppedCount.Load(),
 	}
 	maps.Copy(all, n.members.Counters())

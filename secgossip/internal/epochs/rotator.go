@@ -111,9 +111,3 @@ func (r *Rotator) Load() { r.applyKeyring(nil) }
 
 // Rotations returns how often the primary epoch has changed.
 func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }
-
-// DroppedPacketCount returns the number of dropped statement and revocation packets. A packet is dropped if it has
-// an odd number of items or the queue is full.
-func (r *Rotator) DroppedPacketCount() uint64 {
-	return r.config.EpochQueue.DroppedPackets.Load() + r.config.RevocationQueue.DroppedPackets.Load()
-}

@@ -14,10 +14,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// SpreadLeaveMessage gossips the signed message that this node leaves for good, and returns the payload of
-// its packet. Protocol 3.9.
-func (l *List) SpreadLeaveMessage(raw []byte) []byte { return l.config.Removals.Spread(raw) }
-
 // isLeaveMessage reports whether the node itself signed the removal, instead of a client.
 func (r Removal) isLeaveMessage() bool { return r.ClientKey == [32]byte{} }
 

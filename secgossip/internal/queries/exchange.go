@@ -157,9 +157,6 @@ func (x *Exchange) Close() {
 	defer x.mu.Unlock()
 }
 
-// QueueLen returns the number of queries that wait to be gossiped.
-func (x *Exchange) QueueLen() int { return x.config.Gossip.Len() }
-
 // Timeout returns the default time that a query waits for replies.
 func (x *Exchange) Timeout() time.Duration {
 	return defaultTimeout(x.config.GossipInterval, x.config.Members.Count())
