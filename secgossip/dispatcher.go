@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/values"
@@ -82,8 +83,19 @@ func (d dispatcher) Enrollments(digest [32]byte) ([]byte, error) { return d.conf
 
 // Calls of the health monitor; see health.Owner.
 
-func (d dispatcher) MissedEvents() []persist.MissedEvent { return d.listMissedEvents() }
-func (d dispatcher) LocalProblems() []Problem            { return d.listLocalProblems() }
+// MissedEvents returns the missed events that still have a handler, and that no later value has replaced. A node
+// may receive the value before or after it notices the miss, so the comparison happens here.
+func (d dispatcher) MissedEvents() []persist.MissedEvent {
+	return slices.DeleteFunc(d.events.MissedEvents(), func(missed persist.MissedEvent) bool {
+		if missed.Name != "" && d.config.HasHandler != nil && !d.config.HasHandler(missed.Name) {
+			return true
+		}
+		value, isSet := d.Value(missed.Name)
+		return isSet && !value.IsRevoked && d.events.ForgetMissed(missed.Name, value.Number)
+	})
+}
+
+func (d dispatcher) LocalProblems() []Problem { return d.listLocalProblems() }
 
 // Calls for the program; see the Observer of the packages members, epochs, events, queries and values.
 
@@ -140,7 +152,9 @@ func (d dispatcher) NoteRevocations(revocations [][]byte) {
 	d.values.Recheck()
 	d.firstSeen.AddRevocations(revocations)
 	d.queues.revocations.SpreadEach(revocations)
-	d.reportRevocations(revocations)
+	if d.config.OnRevocations != nil && len(revocations) > 0 {
+		d.config.OnRevocations(epochs.ExportNews(revocations))
+	}
 	if revocations == nil {
 		d.applyTrustLists()
 	}

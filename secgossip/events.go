@@ -79,10 +79,7 @@ var (
 // The error is ErrNotYours, ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrTogether, ErrPunctuation, ErrPayload,
 // a verification error or a disk error.
 func (n *Node) Fire(raw []byte, client ed25519.PublicKey) (Event, error) {
-	if n.isClosed() {
-		return Event{}, ErrClosed
-	}
-	return n.events.Fire(raw, nil, client)
+	return n.FireLarge(raw, nil, client)
 }
 
 // FireLarge is like Fire, for an event with a separate large payload. The payload is stored with the event. It
@@ -126,3 +123,6 @@ func (n *Node) Follow(
 // Acknowledge marks events as handled, so that a restart does not deliver them again. The keys come from
 // Event.Key. The observer calls it if Config.Acknowledged is set.
 func (n *Node) Acknowledge(keys ...[16]byte) { n.events.Acknowledge(keys...) }
+
+// EventTime returns the lowest Lamport time that a new event should use.
+func (n *Node) EventTime() uint64 { return n.clocks.Times().Event }

@@ -133,3 +133,6 @@ func (n *Node) OpenQuery(id QueryID) (Query, error) {
 // QueryTimeout returns the default time that a query waits for replies. As in Serf, it grows with the size of
 // the cluster.
 func (n *Node) QueryTimeout() time.Duration { return n.queries.Timeout() }
+
+// QueryTime returns the lowest Lamport time that a new query should use.
+func (n *Node) QueryTime() uint64 { return n.clocks.Times().Query }

@@ -1,6 +1,7 @@
 package secgossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -87,14 +88,11 @@ func (n *Node) hasCertificateExpired() bool {
 // have the same form as for Join. It needs no running node, and uses only Identity, Trust, Keyring and
 // Network of config.
 func AskToReturn(ctx context.Context, config Config, addresses []string, request []byte) (answer []byte, err error) {
-	if config.Network == nil {
-		config.Network = transport.Host{}
-	}
 	returning := transport.RenewalClient{
 		Trust:       config.Trust,
 		Certificate: config.Identity.Certificate,
 		PreambleMAC: nodeKeys{&config}.PreambleMAC,
-		Network:     config.Network,
+		Network:     cmp.Or[Network](config.Network, transport.Host{}),
 	}
 	problems := []error{errors.New("no member has answered")}
 	for _, address := range addresses {

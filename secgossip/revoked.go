@@ -6,7 +6,6 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
-	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
 // IsClientRevoked reports whether the client of an event was revoked while the event waited for the observer.
@@ -40,11 +39,4 @@ func (n *Node) confirmLocally(confirmed, missing []string) (_, _ []string) {
 		return confirmed, missing
 	}
 	return slices.Delete(confirmed, own, own+1), slices.Sorted(slices.Values(append(missing, n.Name())))
-}
-
-// reportRevocations passes new revocations to Config.OnRevocations. The list holds pairs of revocation and credential.
-func (n *Node) reportRevocations(revocations [][]byte) {
-	if n.config.OnRevocations != nil && len(revocations) > 0 {
-		n.config.OnRevocations(epochs.ExportNews(revocations))
-	}
 }
