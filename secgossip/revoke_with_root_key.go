@@ -122,11 +122,7 @@ func (ss *SavedState) signWithOneTimeKeeper(
 	for i := range all {
 		revocation := &all[i]
 		revocation.Keeper, revocation.IssuedAt = string(name), now // the signer's credential is not valid earlier
-		for _, stored := range ss.revocations.List() {
-			if stored.Subject == revocation.Subject && !revocation.IssuedAt.After(stored.IssuedAt) {
-				revocation.IssuedAt = stored.IssuedAt.Add(time.Millisecond)
-			}
-		}
+		ss.revocations.DateAfterStored(revocation)
 		life = max(life, revocation.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt
 	}
 	issued, err := root.Node(pki.NodeRequest{

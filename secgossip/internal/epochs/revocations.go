@@ -629,6 +629,15 @@ func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation 
 	})
 }
 
+// DateAfterStored raises the time of an unsigned revocation, so that it replaces a stored revocation of its subject.
+func (r *Revocations) DateAfterStored(revocation *wire.Revocation) {
+	for _, stored := range r.List() {
+		if stored.Subject == revocation.Subject && !revocation.IssuedAt.After(stored.IssuedAt) {
+			revocation.IssuedAt = stored.IssuedAt.Add(time.Millisecond)
+		}
+	}
+}
+
 // ListNeedingNewSignature returns the revocations that new members would reject now or soon. Either their keeper is
 // revoked, or the keeper's issuer is unknown or expires within signAgainMargin and before until. The caller
 // passes the expiry of its own issuer as until. ListNeedingNewSignature does not verify signatures.
