@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -350,21 +351,14 @@ const (
 func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(transport.State) bool) []pki.Name {
 	var mu sync.Mutex
 	var names []pki.Name
-	var group sync.WaitGroup
-	slots := make(chan struct{}, syncWorkers)
-	for _, p := range peers {
-		slots <- struct{}{}
-		group.Go(func() {
-			defer func() { <-slots }()
-			if state, err := r.syncWith(ctx, p); err != nil || done != nil && !done(state) {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			names = append(names, p.Name)
-		})
-	}
-	group.Wait()
+	slots.ForEach(slices.All(peers), syncWorkers, func(_ int, p *guard.Peer) {
+		if state, err := r.syncWith(ctx, p); err != nil || done != nil && !done(state) {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		names = append(names, p.Name)
+	})
 	slices.Sort(names)
 	return names
 }

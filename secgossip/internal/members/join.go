@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-multierror"
+
+	"github.com/secgossip/secgossip/internal/limit/slots"
 )
 
 const (
@@ -36,18 +38,11 @@ const (
 func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, err error) {
 	attempt := joinAttempt{detector: d, dials: make(chan struct{}, maxJoinsAtOnce)}
 	problems := make([]error, len(addresses))
-	slots := make(chan struct{}, maxJoinsAtOnce)
-	var running sync.WaitGroup
-	for i, address := range addresses {
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			if problems[i] = ctx.Err(); problems[i] == nil {
-				problems[i] = attempt.joinAddress(ctx, address)
-			}
-		})
-	}
-	running.Wait()
+	slots.ForEach(slices.All(addresses), maxJoinsAtOnce, func(i int, address string) {
+		if problems[i] = ctx.Err(); problems[i] == nil {
+			problems[i] = attempt.joinAddress(ctx, address)
+		}
+	})
 	for _, err := range problems {
 		if err == nil {
 			joined++

@@ -3,8 +3,8 @@ package members
 import (
 	"context"
 	"crypto/sha256"
+	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
@@ -129,19 +130,12 @@ func (l *List) FetchTags(ctx context.Context) {
 
 // fetchIncompleteTags tries to download all incomplete tags, and reports whether all downloads succeeded.
 func (l *List) fetchIncompleteTags(ctx context.Context) bool {
-	var fetching sync.WaitGroup
 	var missed atomic.Bool
-	slots := make(chan struct{}, maxTagFetches)
-	for name, whole := range l.states.incompleteTags() {
-		slots <- struct{}{}
-		fetching.Go(func() {
-			defer func() { <-slots }()
-			if !l.fetchTags(ctx, name, whole) {
-				missed.Store(true)
-			}
-		})
-	}
-	fetching.Wait()
+	slots.ForEach(maps.All(l.states.incompleteTags()), maxTagFetches, func(name string, whole tagsReference) {
+		if !l.fetchTags(ctx, name, whole) {
+			missed.Store(true)
+		}
+	})
 	return !missed.Load()
 }
 

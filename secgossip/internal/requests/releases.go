@@ -2,11 +2,13 @@ package requests
 
 import (
 	"context"
+	"maps"
 	"net"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -57,16 +59,9 @@ func (s *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive f
 	done := make(chan struct{})
 	hasStarted := s.config.Transport.RunInBackground(func(ctx context.Context) {
 		defer close(done)
-		var asking sync.WaitGroup
-		free := make(chan struct{}, maxReleaseRequests)
-		for member, known := range due {
-			free <- struct{}{}
-			asking.Go(func() {
-				s.requestRelease(ctx, member, known)
-				<-free
-			})
-		}
-		asking.Wait()
+		slots.ForEach(maps.All(due), maxReleaseRequests, func(member *guard.Peer, known *knownRelease) {
+			s.requestRelease(ctx, member, known)
+		})
 	})
 	if hasStarted {
 		select {
