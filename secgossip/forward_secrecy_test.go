@@ -34,8 +34,8 @@ func (c *cluster) countDecryptable(recording []memnet.Datagram, number uint64, s
 			if from == to {
 				continue
 			}
-			self := seal.Party{Key: to.node.localRecord.Key(), Boot: to.node.localRecord.Boot()}
-			peer := seal.Party{Key: from.node.localRecord.Key(), Boot: from.node.localRecord.Boot()}
+			self := seal.Party{Key: to.signingKey(), Boot: to.node.localRecord.Boot()}
+			peer := seal.Party{Key: from.signingKey(), Boot: from.node.localRecord.Boot()}
 			shared := must(to.identity.Agreement.Agree(from.node.roster.Get(from.identity.Name).Credential.AgreementKey))(c.t)
 			inbox := seal.NewInbox[string](cluster, self)
 			if err := inbox.AddEpoch(number, secret); err != nil {

@@ -82,9 +82,7 @@ func (r *refutation) checkRefutation(now time.Time) (overdue, open bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.suspectedAt.IsZero():
-		return false, false
-	case r.aliveMessage.Incarnation > r.incarnation:
+	case r.suspectedAt.IsZero(), r.aliveMessage.Incarnation > r.incarnation:
 		r.suspectedAt = time.Time{}
 		return false, false
 	case now.Sub(r.suspectedAt) < refuteTimeout:

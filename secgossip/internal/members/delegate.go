@@ -139,9 +139,3 @@ func (l *List) QuarantineMember(from *guard.Peer, err error) {
 		l.config.Observer.QueueChange(func() { l.config.Observer.MemberEvent("member-quarantine", m) })
 	}
 }
-
-// IsQuarantined reports whether a member is in quarantine.
-func (l *List) IsQuarantined(name pki.Name) bool { return l.quarantine.isQuarantined(name) }
-
-// ListQuarantined returns the remaining quarantine time of each quarantined member, as text.
-func (l *List) ListQuarantined() map[string]string { return l.quarantine.listQuarantined() }

@@ -3,15 +3,14 @@ package members
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // leaveGuard serializes memberlist's Leave and Shutdown. memberlist panics if Shutdown runs before Leave or
 // while Leave begins. The zero value is ready to use.
 type leaveGuard struct {
-	leaveMu sync.Mutex // held until memberlist has begun to leave
-
-	mu      sync.Mutex
-	release func() // unlocks leaveMu; nil until leaveMemberlist is called
+	leaveMu sync.Mutex             // held until memberlist has begun to leave
+	release atomic.Pointer[func()] // unlocks leaveMu; nil until leaveMemberlist is called
 }
 
 // leaveMemberlist calls leave, unless ctx has ended because the node is closed.
@@ -22,19 +21,15 @@ func (g *leaveGuard) leaveMemberlist(ctx context.Context, leave func() error) (c
 	if ctx.Err() != nil {
 		return true, nil
 	}
-	g.mu.Lock()
-	g.release = free
-	g.mu.Unlock()
+	g.release.Store(&free)
 	return false, leave()
 }
 
 // noteLeaveStarted is called when memberlist has marked this node as left. It releases leaveMu, because
 // Shutdown is safe while Leave only waits for its broadcast.
 func (g *leaveGuard) noteLeaveStarted() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.release != nil {
-		g.release()
+	if release := g.release.Load(); release != nil {
+		(*release)()
 	}
 }
 

@@ -185,8 +185,7 @@ func withoutZone(endpoint netip.AddrPort) netip.AddrPort {
 // shortenJoinError shortens memberlist's error for one join address. It unwraps the list of errors and removes
 // repetitions of the address.
 func shortenJoinError(endpoint netip.AddrPort, err error) error {
-	var many *multierror.Error
-	if errors.As(err, &many) && len(many.Errors) == 1 {
+	if many, ok := errors.AsType[*multierror.Error](err); ok && len(many.Errors) == 1 {
 		err = many.Errors[0]
 	}
 	text := err.Error()

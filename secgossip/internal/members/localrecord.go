@@ -312,9 +312,6 @@ func (r *LocalRecord) Endpoint() netip.AddrPort {
 	return r.endpoints[0]
 }
 
-// Key returns the Ed25519 public key of this node.
-func (r *LocalRecord) Key() [32]byte { return r.config.Key() }
-
 // Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will have.
 func (r *LocalRecord) Boot() [wire.BootSize]byte {
 	r.mu.Lock()

@@ -62,11 +62,10 @@ func (l *List) peer(name string) *guard.Peer {
 
 // LivePeer returns a member and its tags, or nil if the member is not alive.
 func (l *List) LivePeer(name pki.Name) (*guard.Peer, map[string]string) {
-	status, tags := l.states.statusAndTags(string(name))
-	if status != StatusAlive {
-		return nil, nil
+	if member := l.states.copyState(string(name)); member.status == StatusAlive {
+		return l.config.Roster.Get(name), member.tags
 	}
-	return l.config.Roster.Get(name), tags
+	return nil, nil
 }
 
 // ExpectedNames returns the sorted names of the other members that have neither left nor been evicted.

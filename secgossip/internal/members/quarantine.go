@@ -23,12 +23,11 @@ const quarantineTime = time.Hour
 
 func newQuarantine() *quarantine { return &quarantine{endTimes: make(map[pki.Name]time.Time)} }
 
-// isQuarantined reports whether a member is in quarantine.
-func (q *quarantine) isQuarantined(name pki.Name) bool {
+// IsQuarantined reports whether a member is in quarantine.
+func (q *quarantine) IsQuarantined(name pki.Name) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	until, ok := q.endTimes[name]
-	return ok && time.Now().Before(until)
+	return time.Now().Before(q.endTimes[name])
 }
 
 // quarantineMember starts or extends the quarantine of a member. It reports whether the quarantine is new.
@@ -36,9 +35,9 @@ func (q *quarantine) quarantineMember(name pki.Name) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	until, ok := q.endTimes[name]
+	isNew := !now.Before(q.endTimes[name])
 	q.endTimes[name] = now.Add(quarantineTime)
-	return !ok || !now.Before(until)
+	return isNew
 }
 
 // releaseMember ends the quarantine of a member.
@@ -48,8 +47,8 @@ func (q *quarantine) releaseMember(name pki.Name) {
 	delete(q.endTimes, name)
 }
 
-// listQuarantined returns the remaining quarantine time of each quarantined member, as text.
-func (q *quarantine) listQuarantined() map[string]string {
+// ListQuarantined returns the remaining quarantine time of each quarantined member, as text.
+func (q *quarantine) ListQuarantined() map[string]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	all := make(map[string]string)

@@ -18,11 +18,11 @@ func TestQuarantineEndsAnHourAfterTheLastOffence(t *testing.T) {
 			t.Error("the second is")
 		}
 		time.Sleep(50 * time.Minute)
-		if !q.isQuarantined("d") || len(q.listQuarantined()) != 1 {
+		if !q.IsQuarantined("d") || len(q.ListQuarantined()) != 1 {
 			t.Error("it ended before the hour")
 		}
 		time.Sleep(10 * time.Minute)
-		if q.isQuarantined("d") || len(q.listQuarantined()) != 0 {
+		if q.IsQuarantined("d") || len(q.ListQuarantined()) != 0 {
 			t.Error("it does not end")
 		}
 		if !q.quarantineMember("d") {

@@ -67,24 +67,13 @@ func (c tagChanges) applyOver(tags map[string]string) map[string]string {
 // withChanges returns c with further changes. Deletions of tags that the settings do not contain are omitted, because
 // the limit for deletions would otherwise be reached some day.
 func (c tagChanges) withChanges(settings, set map[string]string, deleted []string) tagChanges {
-	out := tagChanges{Set: c.applyOver(nil)}
-	gone := make(map[string]bool)
-	for _, name := range append(slices.Clone(c.Deleted), deleted...) {
-		gone[name] = true
-	}
-	for _, name := range deleted {
-		delete(out.Set, name)
-	}
-	for name, value := range set {
-		out.Set[name] = value
-		delete(gone, name)
-	}
-	maps.DeleteFunc(gone, func(name string, _ bool) bool {
-		_, isSet := settings[name]
-		return !isSet
+	gone := slices.DeleteFunc(slices.Concat(c.Deleted, deleted), func(name string) bool {
+		_, isInSettings := settings[name]
+		_, isSetAgain := set[name]
+		return !isInSettings || isSetAgain
 	})
-	out.Deleted = slices.Sorted(maps.Keys(gone))
-	return out
+	slices.Sort(gone)
+	return tagChanges{Set: tagChanges{Set: set, Deleted: deleted}.applyOver(c.Set), Deleted: slices.Compact(gone)}
 }
 
 func (c tagChanges) checkTagChanges() error {

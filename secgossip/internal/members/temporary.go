@@ -59,12 +59,8 @@ func (s *state) vanishedAt() time.Time { return s.changedAt.Add(vanishTimeout - 
 // markVanishingReported records that member-leave is reported for a vanished member. It returns false if that was
 // already recorded.
 func (s *states) markVanishingReported(name string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	member := s.stateLocked(name)
-	isNews := !member.hasReportedVanishing
-	member.hasReportedVanishing = true
-	return isNews
+	before := s.updateState(name, func(member *state) { member.hasReportedVanishing = true })
+	return !before.hasReportedVanishing
 }
 
 // withholdAbsentRecords keeps the records of absent temporary hosts out of syncs. Otherwise each new host would store
