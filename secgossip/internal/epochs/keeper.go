@@ -29,7 +29,7 @@ const (
 func (r *Rotator) RunKeeperTasks() {
 	ticker := time.NewTicker(KeeperCheckInterval)
 	defer ticker.Stop()
-	turns := newKeeperTurns()
+	turns := new(keeperTurns)
 	var asked time.Time
 	for {
 		select {
@@ -47,7 +47,7 @@ func (r *Rotator) RunKeeperTasks() {
 		}
 		before, acts := r.countPrecedingKeepers()
 		if !acts {
-			clear(turns.dueSince)
+			clear(turns.dueSince[:])
 			continue
 		}
 		if r.ledger.IsBehind() { // another keeper may have done the due work already

@@ -29,27 +29,25 @@ const (
 	taskRotate                // create the next epoch
 	taskFinish                // remove the old epochs that a rotation left
 	taskSignAgain             // re-sign revocations that new members would reject
+	taskCount
 )
 
-// keeperTurns tracks since when each task is due and which tasks keep failing. It is not safe for concurrent use.
+// keeperTurns tracks since when each task is due and which tasks keep failing. The zero value is ready to use.
+// It is not safe for concurrent use.
 type keeperTurns struct {
-	dueSince   map[task]time.Time // when this node first saw that the task is due
-	failures   map[task]*retry.Reminder
+	dueSince   [taskCount]time.Time // when this node first saw that the task is due; zero if it is not due
+	failures   [taskCount]retry.Reminder
 	rotatedFor [wire.RevocationsDigestSize]byte // revocation checksum at this node's last automatic rotation
-}
-
-func newKeeperTurns() *keeperTurns {
-	return &keeperTurns{dueSince: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
 }
 
 // shouldAct reports whether a task is due and the preceding keepers have had their time. before is the number
 // of these keepers.
 func (t *keeperTurns) shouldAct(job task, due bool, before int) bool {
 	if !due {
-		delete(t.dueSince, job)
+		t.dueSince[job] = time.Time{}
 		return false
 	}
-	if _, known := t.dueSince[job]; !known {
+	if t.dueSince[job].IsZero() {
 		t.dueSince[job] = time.Now()
 	}
 	return time.Since(t.dueSince[job]) >= time.Duration(before)*TakeoverDelay
@@ -67,14 +65,11 @@ func (t *keeperTurns) noteAttempt(job task, logger *slog.Logger, message string,
 	if errors.Is(err, ErrUnwritten) {
 		return
 	}
-	if t.failures[job] == nil {
-		t.failures[job] = new(retry.Reminder)
-	}
 	if t.failures[job].IsDue(err, time.Now()) {
 		logger.Error(message, slog.Any("error", err))
 	}
 	if err == nil {
-		delete(t.dueSince, job) // the preceding keepers get their full delay again
+		t.dueSince[job] = time.Time{} // the preceding keepers get their full delay again
 	}
 }
 

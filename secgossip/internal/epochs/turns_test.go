@@ -16,7 +16,7 @@ import (
 func TestKeepersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for before := range 3 {
-			turns := newKeeperTurns()
+			turns := new(keeperTurns)
 			for range 2 {
 				due := time.Now()
 				for !turns.shouldAct(taskRotate, true, before) && time.Since(due) < time.Hour {
@@ -34,7 +34,7 @@ func TestKeepersTakeTurns(t *testing.T) {
 
 // Without the tested rule, two keepers with different revocations would replace each other's epochs forever.
 func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
-	turns := newKeeperTurns()
+	turns := new(keeperTurns)
 	turns.rotatedFor = [wire.RevocationsDigestSize]byte{1}
 	for _, test := range []struct {
 		reason string
@@ -56,7 +56,7 @@ func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 func TestLastingFailureOfAKeeperIsLoggedOnceAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		turns, logger := newKeeperTurns(), slog.New(slog.NewTextHandler(&log, nil))
+		turns, logger := new(keeperTurns), slog.New(slog.NewTextHandler(&log, nil))
 		for range 2 * time.Hour / KeeperCheckInterval {
 			turns.noteAttempt(taskRotate, logger, "rotation failed", errors.New("disk full"))
 			time.Sleep(KeeperCheckInterval)
