@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -146,15 +147,18 @@ func (p *partialPayload) receiveParts(
 ) (took time.Duration, hasArrived bool, err error) {
 	asked := time.Now()
 	for wait := within; p.missingFrom(first) != 0; wait = nextPartTimeout {
-		part, err := nextPart(ctx, coming, wait)
-		if err != nil || part == nil {
-			return took, hasArrived, err
-		}
-		if len(part.Content) == 0 {
-			return took, hasArrived, errNoParts
-		}
-		if p.storePart(*part) && !hasArrived {
-			took, hasArrived = time.Since(asked), true
+		select {
+		case <-ctx.Done():
+			return took, hasArrived, ctx.Err()
+		case <-time.After(wait):
+			return took, hasArrived, nil
+		case part := <-coming:
+			if len(part.Content) == 0 {
+				return took, hasArrived, errNoParts
+			}
+			if p.storePart(part) && !hasArrived {
+				took, hasArrived = time.Since(asked), true
+			}
 		}
 	}
 	return took, hasArrived, nil
@@ -171,36 +175,28 @@ func (p *partialPayload) storePart(part wire.Part) bool {
 	return true
 }
 
-// nextPart waits for a part. It returns nil after a timeout.
-func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) (*wire.Part, error) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case part := <-coming:
-		return &part, nil
-	case <-timer.C:
-		return nil, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // answerParts handles a member's request for parts and sends them in the background.
 func (s *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	ask, err := wire.ParsePartsRequest(payload)
 	if err != nil {
 		return err
 	}
-	if !s.payloads.Take(from.Name) {
-		return nil // busy; the member retries
-	}
-	if !s.config.Transport.RunInBackground(func(context.Context) {
-		defer s.payloads.GiveBack(from.Name)
-		s.sendParts(from, ask)
-	}) {
-		s.payloads.GiveBack(from.Name)
-	}
+	s.runIfSlotFree(s.payloads, from.Name, func(context.Context) { s.sendParts(from, ask) })
 	return nil
+}
+
+// runIfSlotFree runs f in the background while it holds a slot of quota for a member. Without a free slot it does
+// nothing, because the member repeats its packet.
+func (s *Service) runIfSlotFree(quota *slots.Quota[pki.Name], member pki.Name, f func(context.Context)) {
+	if !quota.Take(member) {
+		return
+	}
+	if !s.config.Transport.RunInBackground(func(ctx context.Context) {
+		defer quota.GiveBack(member)
+		f(ctx)
+	}) {
+		quota.GiveBack(member)
+	}
 }
 
 func (s *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
@@ -227,18 +223,12 @@ func (s *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byt
 	if err != nil {
 		return err
 	}
-	if !s.replies.Take(from.Name) {
-		return nil // busy; the member repeats the offer
-	}
-	if !s.config.Transport.RunInBackground(func(ctx context.Context) {
-		defer s.replies.GiveBack(from.Name)
+	s.runIfSlotFree(s.replies, from.Name, func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 		defer cancel()
 		if raw, err := s.pullParts(ctx, from, offer.Digest, offer.Size); err == nil {
 			_ = s.config.Source.ReceiveReply(from, raw) // ReceiveReply also acknowledges the reply
 		}
-	}) {
-		s.replies.GiveBack(from.Name)
-	}
+	})
 	return nil
 }
