@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"time"
@@ -94,16 +95,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
 	request := wire.HistoryRequest{StartTime: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
-		timer := time.NewTimer(historyQueueTimeout)
-		defer timer.Stop()
-		for _, item := range items {
-			select {
-			case b.streamQueue <- incomingEvent{raw: item, isRepair: true, isExpired: expired}:
-			case <-timer.C:
-				return errVerifierBusy
-			case <-b.ctx.Done():
-				return b.ctx.Err()
-			}
+		if b.queueStreamEvents(items, expired, historyQueueTimeout) < len(items) {
+			return cmp.Or(b.ctx.Err(), errVerifierBusy)
 		}
 		return nil
 	})

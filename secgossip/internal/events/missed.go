@@ -99,6 +99,22 @@ func (b *Bus) MissedEvents() []persist.MissedEvent {
 	return slices.Clone(b.missedEvents.list)
 }
 
+// ForgetMissed removes the missed events of a name if they all precede ltime, the Lamport time of a value
+// with that name. It reports whether it removed them. An operator who fired such an event again would undo
+// the value.
+func (b *Bus) ForgetMissed(name string, ltime uint64) bool {
+	return b.dropMissed(func(missed persist.MissedEvent) bool { return missed.Name == name && missed.LTime < ltime })
+}
+
+// dropMissed removes the entries that isReplaced selects, and saves the change. It reports whether it removed any.
+func (b *Bus) dropMissed(isReplaced func(persist.MissedEvent) bool) bool {
+	isRemoved := b.missedEvents.hasEntries.Load() && b.missedEvents.removeMissed(isReplaced)
+	if isRemoved {
+		b.SaveSoon()
+	}
+	return isRemoved
+}
+
 // recordMissed adds an undelivered event to the list of missed events, unless the observer reports that no
 // handler matches it.
 func (b *Bus) recordMissed(event Event) {

@@ -301,12 +301,10 @@ func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 // put stores a payload until expires, and counts it for client. The caller must have checked the digest. On
 // success the payload is on disk, if there is a state folder. The error is ErrBusy or a write error.
 func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, expires, now time.Time) error {
-	timer := time.NewTimer(payloadWait)
-	defer timer.Stop()
 	select {
 	case <-p.writeToken:
 		defer func() { p.writeToken <- struct{}{} }()
-	case <-timer.C:
+	case <-time.After(payloadWait):
 		return persist.ErrBusy
 	}
 	next := &storedPayload{digest: digest, client: client, size: len(content), expiresAt: expires, storedAt: now}
@@ -423,12 +421,4 @@ func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time
 // ProbePayloads tests whether payloads can be written, and reports the result to Config.WriteFailures.
 func (b *Bus) ProbePayloads() {
 	b.config.WriteFailures.RecordResult(PayloadFiles, b.payloads.probeDisk())
-}
-
-// storeClientPayload checks a client's payload against the digest and size in its event, and stores it.
-func (b *Bus) storeClientPayload(event Event, payload []byte) error {
-	if len(payload) != event.Size || sha256.Sum256(payload) != event.Digest {
-		return ErrPayload
-	}
-	return b.StorePayload(event.ClientKey, event.Digest, payload, event.Expires)
 }

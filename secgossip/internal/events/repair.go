@@ -86,9 +86,7 @@ func (b *Bus) repairLoop() {
 				b.store.shrink()
 				b.predecessors.expire(over)
 			}
-			for _, peer := range b.config.Members.RandomPeers(1) {
-				b.sendSummaries(peer, wire.PacketSummary)
-			}
+			b.sendSummaries(b.pickRandomPeer(), wire.PacketSummary)
 			if tick, quietEnded = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
 				tick, quietEnded = time.After(quietInterval), b.store.activity
 			}
@@ -106,12 +104,10 @@ func (b *Bus) repairLoop() {
 // askForMissingEvents asks a member for events that were lost in gossip.
 func (b *Bus) askForMissingEvents() {
 	origin, since := b.store.findOriginWithGap()
-	if since.IsZero() && b.config.Relay.IsLossy() {
-		for _, peer := range b.config.Members.RandomPeers(1) {
-			b.sendSummaries(peer, wire.PacketSummary)
-		}
-	}
 	if since.IsZero() {
+		if b.config.Relay.IsLossy() {
+			b.sendSummaries(b.pickRandomPeer(), wire.PacketSummary)
+		}
 		return
 	}
 	from := b.pickRepairSource(origin)
@@ -171,6 +167,11 @@ func (b *Bus) pickRepairSource(origin wire.Origin) *guard.Peer {
 			return live
 		}
 	}
+	return b.pickRandomPeer()
+}
+
+// pickRandomPeer returns a random live member, or nil.
+func (b *Bus) pickRandomPeer() *guard.Peer {
 	for _, p := range b.config.Members.RandomPeers(1) {
 		return p
 	}

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"time"
@@ -66,24 +67,31 @@ func (b *Bus) Take(from *guard.Peer, ownSummary, peerSummary wire.Summary, items
 		return
 	}
 	before := b.repairedCount.Load()
-	deadline := time.NewTimer(streamQueueTimeout)
-	defer deadline.Stop()
 	// eventLoop receives the final nil item only after it has processed all events.
-	for i, item := range append(items, nil) {
-		select {
-		case b.streamQueue <- incomingEvent{raw: item, isRepair: true}:
-		case <-deadline.C:
-			b.counts.overflow.Add(uint64(len(items) - i))
-			return
-		case <-b.ctx.Done():
-			return
-		}
+	if count := b.queueStreamEvents(append(items, nil), false, streamQueueTimeout); count <= len(items) {
+		b.counts.overflow.Add(uint64(len(items) - count))
+		return
 	}
 	lacks := b.store.lacksEvents(peerSummary)
 	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, ownSummary.Entries)
 	if b.needsCatchUp.Load() || lacks {
 		b.requestSync(syncRequest{peer: from, hadNewEvents: brought && lacks})
 	}
+}
+
+// queueStreamEvents passes events to eventLoop, until the timeout has passed or the node closes. It returns the
+// number of passed events.
+func (b *Bus) queueStreamEvents(items [][]byte, areExpired bool, timeout time.Duration) int {
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	for i, item := range items {
+		select {
+		case b.streamQueue <- incomingEvent{raw: item, isRepair: true, isExpired: areExpired}:
+		case <-ctx.Done():
+			return i
+		}
+	}
+	return len(items)
 }
 
 // retryState schedules the next request to a member that had no new events. Nil allows a request now.
