@@ -17,21 +17,13 @@ import (
 // sides exchange statements and then fetch the epoch secrets that they lack. Protocol: catch-up.
 
 func (t *Transport) sendStatements(conn net.Conn) error {
-	body, err := wire.BatchStatements.Append(nil, t.parts.Ledger.Statements())
-	if err != nil {
-		return err
-	}
-	return wire.WriteFrame(conn, wire.FrameEpochs, body)
+	return writeBatch(conn, wire.FrameEpochs, wire.BatchStatements, t.parts.Ledger.Statements())
 }
 
 func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, err error) {
-	_, body, err := wire.ReadFrame(conn, wire.FrameEpochs)
+	items, err := readMessage(conn, wire.FrameEpochs, "epoch statements", wire.BatchStatements.Parse)
 	if err != nil {
-		return nil, fmt.Errorf("reading epoch statements: %w", err)
-	}
-	items, err := wire.BatchStatements.Parse(body)
-	if err != nil {
-		return nil, fmt.Errorf("reading epoch statements: %w", err)
+		return nil, err
 	}
 	return t.parts.Ledger.Learn(items), nil
 }
@@ -129,11 +121,7 @@ func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, erro
 func (t *Transport) serveSecret(conn tlsStream, request wire.SecretRequest) error {
 	secret, err := t.parts.Ledger.Secret(request)
 	if err != nil {
-		refusal, err := wire.Refusal{Code: wire.RefusedUnknown}.Append(nil)
-		if err != nil {
-			return err
-		}
-		return wire.WriteFrame(conn, wire.FrameRefusal, refusal)
+		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}
 	defer clear(secret)
 	if err := maskSecret(conn, request, secret); err != nil {

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"fmt"
 	"net"
 
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -71,13 +70,9 @@ func (s *claimsSync) readClaims() error {
 	if !s.isEnabled {
 		return nil
 	}
-	_, body, err := wire.ReadFrame(s.conn, wire.FrameClaims)
+	claims, err := readMessage(s.conn, wire.FrameClaims, "claims", wire.ParseClaims)
 	if err != nil {
-		return fmt.Errorf("reading claims: %w", err)
-	}
-	claims, err := wire.ParseClaims(body)
-	if err != nil {
-		return fmt.Errorf("reading claims: %w", err)
+		return err
 	}
 	s.peerDigest = claims.Digest
 	for _, raw := range claims.Items {

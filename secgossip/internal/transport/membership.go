@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 
@@ -45,36 +44,22 @@ func (t *Transport) sendMembership(conn net.Conn) error {
 
 // writeMembership writes the three frames that readMembership reads.
 func writeMembership(conn net.Conn, issuers, revocations, records [][]byte) error {
-	body, err := wire.BatchIssuers.Append(nil, issuers)
-	if err != nil {
+	if err := writeBatch(conn, wire.FrameIssuers, wire.BatchIssuers, issuers); err != nil {
 		return err
 	}
-	if err := wire.WriteFrame(conn, wire.FrameIssuers, body); err != nil {
+	if err := writeBatch(conn, wire.FrameRevocations, wire.BatchAllRevocations, revocations); err != nil {
 		return err
 	}
-	if body, err = wire.BatchAllRevocations.Append(nil, revocations); err != nil {
-		return err
-	}
-	if err := wire.WriteFrame(conn, wire.FrameRevocations, body); err != nil {
-		return err
-	}
-	if body, err = wire.BatchRoster.Append(nil, records); err != nil {
-		return err
-	}
-	return wire.WriteFrame(conn, wire.FrameRoster, body)
+	return writeBatch(conn, wire.FrameRoster, wire.BatchRoster, records)
 }
 
 // readMembership reads and stores the peer's issuers, revocations and records. The order matters, because
 // each list is needed to verify the next. An item that does not verify is skipped, because the peer may only
 // have forwarded it.
 func (t *Transport) readMembership(conn net.Conn) error {
-	_, body, err := wire.ReadFrame(conn, wire.FrameIssuers)
+	issuers, err := readMessage(conn, wire.FrameIssuers, "issuers", wire.BatchIssuers.Parse)
 	if err != nil {
-		return fmt.Errorf("reading issuers: %w", err)
-	}
-	issuers, err := wire.BatchIssuers.Parse(body)
-	if err != nil {
-		return fmt.Errorf("reading issuers: %w", err)
+		return err
 	}
 	isNew := false
 	for _, der := range issuers {
@@ -85,22 +70,14 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	if isNew && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
 		t.parts.Owner.NoteRootChange()
 	}
-	_, body, err = wire.ReadFrame(conn, wire.FrameRevocations)
+	revoked, err := readMessage(conn, wire.FrameRevocations, "revocations", wire.BatchAllRevocations.Parse)
 	if err != nil {
-		return fmt.Errorf("reading revocations: %w", err)
-	}
-	revoked, err := wire.BatchAllRevocations.Parse(body)
-	if err != nil {
-		return fmt.Errorf("reading revocations: %w", err)
+		return err
 	}
 	t.parts.Revocations.Learn(revoked)
-	_, body, err = wire.ReadFrame(conn, wire.FrameRoster)
+	records, err := readMessage(conn, wire.FrameRoster, "roster", wire.BatchRoster.Parse)
 	if err != nil {
-		return fmt.Errorf("reading roster: %w", err)
-	}
-	records, err := wire.BatchRoster.Parse(body)
-	if err != nil {
-		return fmt.Errorf("reading roster: %w", err)
+		return err
 	}
 	t.parts.Checker.AddEvidence(records)
 	return nil

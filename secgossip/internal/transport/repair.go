@@ -50,11 +50,7 @@ func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, peerSummary 
 		limit = wire.MaxRepair
 	}
 	items := t.parts.Events.EventsMissingFrom(peerSummary, limit)
-	body, err := wire.BatchRepair.Append(nil, items)
-	if err != nil {
-		return err
-	}
-	return wire.WriteFrame(conn, wire.FrameRepair, body)
+	return writeBatch(conn, wire.FrameRepair, wire.BatchRepair, items)
 }
 
 func (t *Transport) readRepair(conn net.Conn) ([][]byte, error) {
