@@ -276,7 +276,7 @@ var generalRemovals = []removal{
 	{
 		id: "C08", effect: "a member forwards any number of packets",
 		file: "secgossip/internal/transport/forward.go", test: "TestFewPacketsAreForwardedForOneMember",
-		old: "!t.forwardRate.Allow(from.Name, t.now())",
+		old: "!t.forwardRate.Allow(from.Name, time.Now())",
 		new: "false",
 	},
 	{

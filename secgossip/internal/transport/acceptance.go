@@ -36,53 +36,41 @@ type Acceptance struct {
 // acceptanceTracker collects all fields of Acceptance except LastDatagram, which comes from
 // Transport.lastDatagram. The zero value is ready to use.
 type acceptanceTracker struct {
-	mu                sync.Mutex
-	currentAcceptance Acceptance
+	mu      sync.Mutex
+	current Acceptance
+}
+
+// update calls change with the lock held.
+func (t *acceptanceTracker) update(change func(*Acceptance)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.current)
 }
 
 // recordAccepted records that a member has accepted this node, and resets the refusals.
 func (t *acceptanceTracker) recordAccepted() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.currentAcceptance.LastAccepted, t.currentAcceptance.RefusedSince, t.currentAcceptance.Refusals, t.currentAcceptance.IsDismissed = time.Now(), time.Time{}, 0, false
+	t.update(func(a *Acceptance) {
+		a.LastAccepted, a.RefusedSince, a.Refusals, a.IsDismissed = time.Now(), time.Time{}, 0, false
+	})
 }
 
 // recordRefused records that a member has refused this node. dismissed is true if the member stated that this
 // node is no longer a member.
 func (t *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.currentAcceptance.LastRefused, t.currentAcceptance.RefusedBy = time.Now(), by
-	t.currentAcceptance.IsDismissed = t.currentAcceptance.IsDismissed || dismissed
-	if t.currentAcceptance.Refusals++; t.currentAcceptance.Refusals == 1 {
-		t.currentAcceptance.RefusedSince = t.currentAcceptance.LastRefused
-	}
-}
-
-// recordStream records that a member has opened a stream to this node.
-func (t *acceptanceTracker) recordStream() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.currentAcceptance.LastStream = time.Now()
-}
-
-func (t *acceptanceTracker) setClockOffset(ahead time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.currentAcceptance.ClockOffset = ahead
-}
-
-func (t *acceptanceTracker) recordImpostor(impostor Impostor) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.currentAcceptance.Impostor = impostor
+	t.update(func(a *Acceptance) {
+		a.LastRefused, a.RefusedBy = time.Now(), by
+		a.IsDismissed = a.IsDismissed || dismissed
+		if a.Refusals++; a.Refusals == 1 {
+			a.RefusedSince = a.LastRefused
+		}
+	})
 }
 
 // Acceptance returns whether the other members currently accept and reach this node.
 func (t *Transport) Acceptance() Acceptance {
 	t.acceptance.mu.Lock()
 	defer t.acceptance.mu.Unlock()
-	current := t.acceptance.currentAcceptance
+	current := t.acceptance.current
 	if current.LastAccepted.IsZero() && current.LastStream.IsZero() {
 		current.ClockOffset = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
 	}

@@ -64,7 +64,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 func (t *Transport) stateMessage() []byte {
 	state := t.parts.Ledger.State()
 	state.SealedCount = t.sessions.sealedCount(state.PrimaryEpoch)
-	return wire.Ack(state).Append(nil)
+	return state.Append(nil)
 }
 
 // ReportState sends the epoch state of this node to a peer in a packet. If the packet is lost, the next sync
@@ -79,7 +79,7 @@ func (t *Transport) handleState(from *guard.Peer, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	t.recordState(from, State(ack))
+	t.recordState(from, ack)
 	return nil
 }
 
@@ -101,7 +101,7 @@ func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, erro
 			if err != nil {
 				return State{}, fmt.Errorf("serving epochs: %w", err)
 			}
-			return State(ack), nil
+			return ack, nil
 		}
 		request, err := wire.ParseSecretRequest(body)
 		if err != nil {

@@ -90,7 +90,7 @@ func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 		for conn, peer := range b.openConns.conns {
 			if _, err := conn.Write(nil); err != nil {
 				closed++
-			} else if peer.name == "a" {
+			} else if peer != nil && peer.Subject.CommonName == "a" {
 				t.Error("a stream of a's is open")
 			}
 		}

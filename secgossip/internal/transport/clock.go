@@ -15,7 +15,7 @@ type clockReading struct {
 
 // uptime returns the monotonic time since the transport was created, plus the time that the host was suspended.
 func (t *Transport) uptime() time.Duration {
-	return t.now().Sub(t.startTime) + t.suspendedTime()
+	return time.Since(t.startTime) + t.suspendedTime()
 }
 
 // storeClockReading stores the time that the peer has reported in a round trip of duration took. It assumes that the
@@ -38,12 +38,4 @@ func (t *Transport) clockOf(name pki.Name) *clockReading {
 		return p.clock.Load()
 	}
 	return nil
-}
-
-// forgetClock discards a reading after the peer has rejected a preamble that was based on it. The peer's
-// clock was probably set since the reading. The next preamble uses the cluster time.
-func (t *Transport) forgetClock(name pki.Name, clock *clockReading) {
-	if p := t.sessions.get(name); p != nil && clock != nil {
-		p.clock.CompareAndSwap(clock, nil)
-	}
 }

@@ -25,7 +25,7 @@ func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	defer cancel()
 	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Keys.Certificate)))
 	if err == nil {
-		err = conn.SetDeadline(t.now().Add(enrollTimeout))
+		err = conn.SetDeadline(time.Now().Add(enrollTimeout))
 	}
 	if err == nil {
 		err = serve(conn)

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -195,19 +193,19 @@ func (c *fallbackConn) writePacket(packet wire.FallbackPacket, now time.Time) er
 // members to forward the packet. It never blocks.
 func (t *Transport) sendByFallback(p *session, kind wire.PacketType, payload []byte) {
 	packet := wire.FallbackPacket{Type: kind, Payload: bytes.Clone(payload)}
-	if !p.fallback.isOpen() && t.forward(p, packet) && p.isForwarded(t.now()) {
+	if !p.fallback.isOpen() && t.forward(p, packet) && p.isForwarded(time.Now()) {
 		packet = wire.FallbackPacket{} // already forwarded; the keepalive only triggers a dial
 	}
 	t.queueFallbackPacket(p, packet)
 }
 
 func (t *Transport) queueFallbackPacket(p *session, packet wire.FallbackPacket) {
-	dropped, start := p.fallback.queuePacket(packet, t.now())
+	dropped, start := p.fallback.queuePacket(packet, time.Now())
 	if dropped && packet.Type != 0 {
 		t.counters.add(packetsDropped)
 	}
-	if start && !t.startBackground(func() { t.drainFallbackQueue(p) }) {
-		p.fallback.dropQueue(t.now())
+	if start && !t.RunInBackground(func(context.Context) { t.drainFallbackQueue(p) }) {
+		p.fallback.dropQueue(time.Now())
 	}
 }
 
@@ -220,10 +218,10 @@ func (t *Transport) drainFallbackQueue(p *session) {
 		}
 		if err := t.writeFallbackPacket(p, stream, packet); err != nil {
 			retryDelay := fallbackRetryDelay
-			if p.isForwarded(t.now()) {
+			if p.isForwarded(time.Now()) {
 				retryDelay = forwarderLifetime // forwarding works, so dial less often
 			}
-			dropped := p.fallback.dropQueue(t.now().Add(retryDelay))
+			dropped := p.fallback.dropQueue(time.Now().Add(retryDelay))
 			if packet.Type != 0 {
 				dropped++
 			}
@@ -234,7 +232,7 @@ func (t *Transport) drainFallbackQueue(p *session) {
 			continue
 		}
 		t.counters.add(packetsByFallback)
-		if p.path.recordFallback(t.now()) {
+		if p.path.recordFallback(time.Now()) {
 			t.logger.Warn("udp to a member is blocked: its packets go by tcp",
 				slog.String("node", string(p.peer.Load().Name)))
 		}
@@ -244,7 +242,7 @@ func (t *Transport) drainFallbackQueue(p *session) {
 // writeFallbackPacket writes one packet to an open connection. If all open connections fail, it dials a new connection.
 func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet wire.FallbackPacket) error {
 	for ; stream != nil; stream = p.fallback.dropFailedStream(stream) {
-		if stream.writePacket(packet, t.now()) == nil {
+		if stream.writePacket(packet, time.Now()) == nil {
 			return nil
 		}
 		stream.NetConn().Close()
@@ -253,10 +251,11 @@ func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet
 	if err != nil {
 		return err
 	}
-	return stream.writePacket(packet, t.now())
+	return stream.writePacket(packet, time.Now())
 }
 
-// dialFallback opens a fallback connection to a peer, within the limit of maxDialledFallbacks.
+// dialFallback opens a fallback connection to a peer, within the limit of maxDialledFallbacks. It starts a goroutine
+// that reads the connection.
 func (t *Transport) dialFallback(p *session) (*fallbackConn, error) {
 	peer := p.peer.Load()
 	if p.isCutOff.Load() {
@@ -265,41 +264,36 @@ func (t *Transport) dialFallback(p *session) (*fallbackConn, error) {
 	if !t.dialledFallbacks.Take(peer.Name) {
 		return nil, errTooManyFallbacks
 	}
-	ended := func() { t.dialledFallbacks.GiveBack(peer.Name) }
-	stream, err := t.openFallback(p, peer, ended)
-	if err != nil {
-		ended()
-	}
-	return stream, err
-}
 
-var errTooManyFallbacks = errors.New("too many TCP fallback connections")
-
-// openFallback dials a peer and starts a goroutine that reads the connection. The goroutine calls ended after
-// the connection is closed.
-func (t *Transport) openFallback(p *session, peer *guard.Peer, ended func()) (*fallbackConn, error) {
 	ctx, cancel := context.WithTimeout(t.ctx, streamTimeout)
 	defer cancel()
-	conn, _, _, err := t.dialMember(ctx, memberlist.Address{Name: string(peer.Name)}, wire.PurposeFallback)
+	dialled := t.dialStream(ctx, peer, wire.PurposeFallback)
+	if dialled.err != nil {
+		t.dialledFallbacks.GiveBack(peer.Name)
+		return nil, dialled.err
+	}
+	release := func() {
+		dialled.release()
+		t.dialledFallbacks.GiveBack(peer.Name)
+	}
+	stream, err := newFallbackConn(dialled.conn)
 	if err != nil {
+		release()
 		return nil, err
 	}
-	stream, err := newFallbackConn(conn)
-	if err != nil {
-		t.closeStream(conn)
-		return nil, err
-	}
+
 	p.fallback.attach(stream)
-	if !t.startBackground(func() {
-		defer ended()
-		defer t.closeStream(conn)
+	if !t.RunInBackground(func(context.Context) {
+		defer release()
 		t.readFallback(p, stream)
 	}) {
-		t.closeStream(conn)
+		release()
 		return nil, errors.New("shutting down")
 	}
 	return stream, nil
 }
+
+var errTooManyFallbacks = errors.New("too many TCP fallback connections")
 
 // serveFallback reads a fallback connection that a peer has opened. This node also writes to the connection,
 // so that it reaches peers that cannot be dialled.
@@ -339,7 +333,7 @@ func (t *Transport) readFallback(p *session, stream *fallbackConn) {
 		}
 		stream.idleTimer.Reset(fallbackIdleTimeout)
 		p.fallback.attach(stream)
-		if kind == wire.FramePacket && p.fallback.isKeepaliveDue(t.now()) {
+		if kind == wire.FramePacket && p.fallback.isKeepaliveDue(time.Now()) {
 			t.queueFallbackPacket(p, wire.FallbackPacket{})
 		}
 	}

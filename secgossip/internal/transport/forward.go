@@ -61,7 +61,7 @@ func (t *Transport) recordDial(ctx context.Context, name pki.Name, err error) {
 // RecordDialFailure records that a dial to a peer has failed or was too slow.
 func (t *Transport) RecordDialFailure(name pki.Name) {
 	if p := t.sessions.get(name); p != nil {
-		p.lastDialFailure.Store(int64(t.now().Sub(t.startTime)))
+		p.lastDialFailure.Store(int64(time.Since(t.startTime)))
 	}
 }
 
@@ -76,7 +76,7 @@ func (t *Transport) CanDial(peer *guard.Peer) bool {
 		return true
 	}
 	failed := p.lastDialFailure.Load()
-	return failed == 0 || t.now().Sub(t.startTime)-time.Duration(failed) > dialFailureLifetime
+	return failed == 0 || time.Since(t.startTime)-time.Duration(failed) > dialFailureLifetime
 }
 
 func (t *Transport) supportsForwarding(p *session) bool {
@@ -111,7 +111,7 @@ func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
 // from the peer, and otherwise picks at random. It mixes members with public addresses, which reach most
 // hosts, and members with private addresses, which may share the peer's network.
 func (t *Transport) pickForwarders(p *session) (all []*session) {
-	now := t.now()
+	now := time.Now()
 	if by := p.forwarder.Load(); p.isForwarded(now) && by.isDirect() {
 		all = append(all, by.session)
 	}
@@ -157,7 +157,7 @@ func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 		return t.openForwarded(from, forward.Datagram)
 	}
 	to := t.config.Roster.GetByKeyHint(forward.Receiver)
-	if to == nil || !t.forwardRate.Allow(from.Name, t.now()) {
+	if to == nil || !t.forwardRate.Allow(from.Name, time.Now()) {
 		return nil
 	}
 	if p := t.sessions.get(to.Name); p != nil && !p.isCutOff.Load() && t.supportsForwarding(p) {
@@ -180,7 +180,7 @@ func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 	}
 	p := opened.Peer
 	if forwarderSession := t.sessions.get(by.Name); forwarderSession != nil {
-		p.forwarder.Store(&forwarder{forwarderSession, t.now()})
+		p.forwarder.Store(&forwarder{forwarderSession, time.Now()})
 	}
 	t.recordReceived(p, opened.Type)
 	p.epoch.Store(opened.Epoch)
@@ -192,7 +192,7 @@ func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 // notification is forwarded too, so that the peer learns a working forwarder. Other packets may not show
 // that, because this direction may have a direct path.
 func (t *Transport) confirmForwarded(p *session) {
-	now := int64(t.now().Sub(t.startTime))
+	now := int64(time.Since(t.startTime))
 	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval ||
 		!p.lastForwardAck.CompareAndSwap(before, now) {
 		return

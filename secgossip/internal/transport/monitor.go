@@ -30,13 +30,13 @@ func (t *Transport) monitorPeers() {
 	defer credentials.Stop()
 	ahead := t.wallClockDrift()
 	var turn time.Time // time of the last routine check of a working path
-	last := t.now()
+	last := time.Now()
 	for {
 		select {
 		case <-t.ctx.Done():
 			return
 		case <-paths.C:
-			now := t.now()
+			now := time.Now()
 			if now.Sub(last) >= 3*challengeInterval/2 {
 				t.lastLateTick.Store(int64(now.Sub(t.startTime)))
 			}
@@ -93,12 +93,12 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 		checked time.Duration
 	}
 	var waiting []workingPath
-	sent, starved := 0, t.IsStarved(t.now())
-	for _, p := range t.usedPaths.pathsInUse(t.now()) {
+	sent, starved := 0, t.IsStarved(time.Now())
+	for _, p := range t.usedPaths.pathsInUse(time.Now()) {
 		if p.isCutOff.Load() {
 			continue
 		}
-		switch due, checked := p.path.isChallengeDue(t.now(), starved); {
+		switch due, checked := p.path.isChallengeDue(time.Now(), starved); {
 		case !due:
 		case checked > 0:
 			waiting = append(waiting, workingPath{p, checked})
@@ -123,7 +123,7 @@ func (t *Transport) sendChallenge(p *session) bool {
 	}
 	var token [8]byte
 	rand.Read(token[:])
-	c, endpoint := p.path.nextChallenge(t.now(), token, endpoints)
+	c, endpoint := p.path.nextChallenge(time.Now(), token, endpoints)
 	if c.Try == fallbackAnswerTry {
 		p.arrival.Store(nil) // the network may no longer carry packets from that local address
 	}
@@ -189,7 +189,7 @@ func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 		return nil // the response is late or matches no challenge
 	}
 	p.endpoint.Store(&sent.endpoint)
-	p.storeClockReading(response.Time, t.now().Sub(sent.sentAt), t.uptime())
+	p.storeClockReading(response.Time, time.Since(sent.sentAt), t.uptime())
 	if reopened {
 		t.logger.Info("udp to a member works again", slog.String("node", string(from.Name)))
 	}

@@ -56,7 +56,7 @@ func (t *Transport) startPortCheck(peer *guard.Peer) {
 		!peer.Record.Version().HasFeature(wire.PortCheck) || p.port.isChecked.Swap(true) {
 		return
 	}
-	t.startBackground(func() {
+	t.RunInBackground(func(context.Context) {
 		t.portChecks <- struct{}{}
 		defer func() { <-t.portChecks }()
 		for _, endpoint := range t.sessions.endpointsOf(p) {
@@ -109,6 +109,6 @@ func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) 
 			return false
 		}
 	}
-	p.port.refusedAt.CompareAndSwap(0, int64(t.now().Sub(t.startTime)))
+	p.port.refusedAt.CompareAndSwap(0, int64(time.Since(t.startTime)))
 	return len(endpoints) > 0
 }

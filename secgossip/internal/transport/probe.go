@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -137,8 +138,8 @@ func (t *Transport) handleEcho(from *guard.Peer, payload []byte) error {
 	t.probes.updateProbe(echo.Token, from, func(pending *probe) {
 		if int(echo.Endpoint) < len(pending.result.Endpoints) {
 			tested := &pending.result.Endpoints[echo.Endpoint]
-			tested.HasShortEcho, tested.HasFullEcho = tested.HasShortEcho ||
-				!echo.IsFullSize, tested.HasFullEcho || echo.IsFullSize
+			tested.HasShortEcho = tested.HasShortEcho || !echo.IsFullSize
+			tested.HasFullEcho = tested.HasFullEcho || echo.IsFullSize
 		}
 	})
 	return nil
@@ -172,11 +173,11 @@ func (t *Transport) answerProbe(from *guard.Peer, payload []byte) error {
 	if !t.probeSlots.Take(from.Name) {
 		return nil
 	}
-	if !t.startBackground(func() {
+	if !t.RunInBackground(func(context.Context) {
 		defer t.probeSlots.GiveBack(from.Name)
-		begun := t.now()
+		begun := time.Now()
 		t.testEndpoints(from, question)
-		t.sleep(probeInterval - t.now().Sub(begun))
+		retry.Sleep(t.ctx, probeInterval-time.Since(begun))
 	}) {
 		t.probeSlots.GiveBack(from.Name)
 	}
@@ -209,7 +210,7 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 				}
 			}
 		}
-		dials.Go(func() { report.DialResults[i] = t.dialBackLimited(ctx, from.Name, endpoint) })
+		dials.Go(func() { report.DialResults[i] = t.dialBack(ctx, from.Name, endpoint) })
 	}
 	dials.Wait()
 	for _, hint := range question.Subjects {
@@ -222,8 +223,9 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	}
 }
 
-// dialBackLimited waits until fewer than maxProbes endpoints are being dialled, and then calls dialBack.
-func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, endpoint netip.AddrPort) wire.DialResult {
+// dialBack opens a stream to one endpoint of a member and classifies the result. It first waits until fewer than
+// maxProbes endpoints are being dialled.
+func (t *Transport) dialBack(ctx context.Context, name pki.Name, endpoint netip.AddrPort) wire.DialResult {
 	select {
 	case t.dialBackSlots <- struct{}{}:
 		defer func() { <-t.dialBackSlots }()
@@ -232,11 +234,7 @@ func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, endpoint
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout/2)
 	defer cancel()
-	return t.dialBack(ctx, name, endpoint)
-}
 
-// dialBack opens a stream to one endpoint of a member and classifies the result.
-func (t *Transport) dialBack(ctx context.Context, name pki.Name, endpoint netip.AddrPort) wire.DialResult {
 	conn, _, _, err := t.dialEndpoint(ctx, ctx, endpoint, name, wire.PurposeEpoch)
 	var late net.Error
 	switch {
@@ -248,8 +246,8 @@ func (t *Transport) dialBack(ctx context.Context, name pki.Name, endpoint netip.
 	case errors.Is(err, syscall.ENETUNREACH),
 		errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
 		return wire.NotDialled
-	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) &&
-		late.Timeout(), errors.Is(err, syscall.EHOSTUNREACH):
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout(),
+		errors.Is(err, syscall.EHOSTUNREACH):
 		return wire.DialTimedOut
 	}
 	return wire.DialWrongPeer

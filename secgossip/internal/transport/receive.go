@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
@@ -27,18 +28,8 @@ func (t *Transport) receiveDatagrams() {
 			return
 		default:
 			// Some systems report the failure of an earlier write here. The pause prevents a busy loop.
-			t.sleep(time.Millisecond)
+			retry.Sleep(t.ctx, time.Millisecond)
 		}
-	}
-}
-
-// sleep waits for d, or until Shutdown.
-func (t *Transport) sleep(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-t.ctx.Done():
 	}
 }
 
@@ -52,7 +43,7 @@ func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 	t.recordReceived(opened.Peer, opened.Type)
 	opened.Peer.recordArrival(ends)
 	opened.Peer.recordDatagram(ends.source, opened.Epoch)
-	t.lastDatagram.Store(int64(t.now().Sub(t.startTime)))
+	t.lastDatagram.Store(int64(time.Since(t.startTime)))
 	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.source.Addr()))
 	if err := t.dispatchPacket(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
@@ -61,7 +52,7 @@ func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 
 // recordReceived records the arrival of a packet by any route. It counts path checks separately from other packets.
 func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
-	p.lastPacket.Store(int64(t.now().Sub(t.startTime)))
+	p.lastPacket.Store(int64(time.Since(t.startTime)))
 	switch kind {
 	case wire.PacketPathChallenge, wire.PacketPathResponse:
 		t.counters.add(pathChecksReceived)
@@ -74,7 +65,7 @@ func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 func (t *Transport) Deliver(from *guard.Peer, messages []guard.Message) bool {
 	select {
 	case t.packetCh <- &memberlist.Packet{
-		Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: t.now(),
+		Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: time.Now(),
 	}:
 		return true
 	default:

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -149,11 +148,4 @@ func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, err err
 func (t *Transport) sendsRefusalProofs(member pki.Name) bool {
 	peer := t.config.Roster.Get(member)
 	return peer != nil && peer.Record.Version().HasFeature(wire.RefusalProof)
-}
-
-// isRecordReplaced reports whether the roster has rejected a peer's record because a newer node has the same
-// name and another key.
-func isRecordReplaced(err error, known *guard.Peer, peer pki.Identity) bool {
-	return errors.Is(err, guard.ErrStale) && known != nil &&
-		known.Name == peer.Name && !known.Credential.SigningKey.Equal(peer.Key)
 }

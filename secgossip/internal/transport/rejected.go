@@ -59,9 +59,9 @@ func (t *Transport) logRejectedTraffic() {
 		if isPersistent {
 			ahead = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
 		}
-		t.acceptance.setClockOffset(ahead)
-		if isPersistent && t.now().Sub(loggedAt) >= warningInterval {
-			loggedAt = t.now()
+		t.acceptance.update(func(a *Acceptance) { a.ClockOffset = ahead })
+		if isPersistent && time.Since(loggedAt) >= warningInterval {
+			loggedAt = time.Now()
 			t.logger.Warn("connections with a wrong time refused: set the clock of this host, or of the node that cannot reach it; "+
 				"or an attacker replays an old connection", slog.Duration("offset", ahead))
 		}

@@ -21,7 +21,7 @@ const maxResumeSyncs = 4
 // that record to open packets, so SetBoot starts a sync with each peer that has sent a packet.
 func (t *Transport) SetBoot(boot [wire.BootSize]byte) {
 	t.sessions.setBoot(boot)
-	t.startBackground(t.syncWithAll)
+	t.RunInBackground(t.syncWithAll)
 }
 
 // setBoot derives the keys of all sessions again, with a new boot nonce of this node. It closes the fallback
@@ -46,7 +46,7 @@ func (s *sessions) setBoot(boot [wire.BootSize]byte) {
 
 // syncWithAll syncs with each peer that has sent a packet, in random order. A peer that is not reached gets the record
 // of this node from other members, or when it dials this node.
-func (t *Transport) syncWithAll() {
+func (t *Transport) syncWithAll(ctx context.Context) {
 	var syncs sync.WaitGroup
 	defer syncs.Wait()
 	slots := make(chan struct{}, maxResumeSyncs)
@@ -59,7 +59,7 @@ func (t *Transport) syncWithAll() {
 		slots <- struct{}{}
 		syncs.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(t.ctx, fallbackTimeout)
+			ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
 			defer cancel()
 			_, _ = t.Sync(ctx, memberlist.Address{Name: string(p.peer.Load().Name)})
 		})

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/secgossip/secgossip/pki"
 )
@@ -56,9 +57,5 @@ func (s *sessions) dropRetiredLocked() {
 
 // allWithRetiredLocked returns the active and the retired sessions.
 func (s *sessions) allWithRetiredLocked() []*session {
-	all := s.allSessions()
-	for _, p := range s.retiredSessions {
-		all = append(all, p)
-	}
-	return all
+	return slices.AppendSeq(s.allSessions(), maps.Values(s.retiredSessions))
 }

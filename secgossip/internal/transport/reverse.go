@@ -48,7 +48,7 @@ func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	begin, connects, dialled := t.now(), p.connects.Load(), make(chan openedStream, 1)
+	begin, connects, dialled := time.Now(), p.connects.Load(), make(chan openedStream, 1)
 	go func(result chan<- openedStream) { result <- t.dialStream(ctx, member, purpose) }(dialled)
 
 	var failed openedStream
@@ -66,7 +66,7 @@ func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose 
 				return failed
 			}
 			// The failed dial took about one round trip if a firewall rejected it.
-			ask, giveUp = time.After(0), time.After(reverseInterval+reverseRoundTrips*t.now().Sub(begin))
+			ask, giveUp = time.After(0), time.After(reverseInterval+reverseRoundTrips*time.Since(begin))
 			dialled, ended = nil, ctx.Done()
 		case reversed := <-p.reversedStreams:
 			if cancel(); dialled != nil {
@@ -139,7 +139,7 @@ func (t *Transport) handleReverse(from *guard.Peer, payload []byte) error {
 }
 
 func (t *Transport) serveReversedStream(conn *tls.Conn, member *guard.Peer) error {
-	if err := conn.SetDeadline(t.now().Add(streamTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(streamTimeout)); err != nil {
 		return err
 	}
 	_, body, err := wire.ReadFrame(conn, wire.FrameReverse)

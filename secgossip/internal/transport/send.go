@@ -43,7 +43,7 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	for _, v := range requests {
 		_ = t.Send(peer, wire.PacketVouch, v.Append(nil)) // treated like packet loss
 	}
-	return t.now(), nil
+	return time.Now(), nil
 }
 
 // SendUntracked sends a memberlist packet with its evidence to a member, without marking the path as used. So a
@@ -158,19 +158,13 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 		t.sendByFallback(p, kind, payload)
 		return nil
 	}
-	if err := t.sealAndWrite(p, sender, to, kind, payload); err != nil {
-		return t.sendToOtherEndpoints(p, sender, to, kind, payload, err)
+	err := t.sealAndWrite(p, sender, to, kind, payload)
+	if err == nil {
+		return nil
 	}
-	return nil
-}
-
-// sendToOtherEndpoints tries the other endpoints of a peer after the write to first has failed. For example, this
-// host may have no route for that address family. If all writes fail, it returns err.
-func (t *Transport) sendToOtherEndpoints(
-	p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error,
-) error {
+	// This host may have no route for the address family of that endpoint.
 	for _, endpoint := range t.sessions.udpEndpoints(p) {
-		if endpoint != first && t.sealAndWrite(p, sender, endpoint, kind, payload) == nil {
+		if endpoint != to && t.sealAndWrite(p, sender, endpoint, kind, payload) == nil {
 			p.moveEndpoint(endpoint)
 			return nil
 		}

@@ -85,7 +85,7 @@ func (s *session) recordState(state State) {
 	for {
 		before := s.reportedState.Load()
 		now := &timedState{state, time.Now()}
-		if before != nil && before.isNewerThan(state) {
+		if before != nil && isNewerState(before.State, state) {
 			now.State = before.State
 		}
 		if s.reportedState.CompareAndSwap(before, now) {
@@ -97,8 +97,8 @@ func (s *session) recordState(state State) {
 	}
 }
 
-// isNewerThan reports whether s is a later state of a node than before. Epoch numbers only increase.
-func (s State) isNewerThan(before State) bool {
+// isNewerState reports whether s is a later state of a node than before. Epoch numbers only increase.
+func isNewerState(s, before State) bool {
 	return cmp.Or(cmp.Compare(s.PrimaryEpoch, before.PrimaryEpoch), cmp.Compare(s.HighestEpoch, before.HighestEpoch),
 		cmp.Compare(s.LowestEpoch, before.LowestEpoch), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
 }

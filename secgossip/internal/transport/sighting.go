@@ -64,9 +64,10 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 func (t *Transport) handleSighting(from *guard.Peer, payload []byte) error {
 	sighting, err := wire.ParseSighting(payload)
 	// Shortly after the start, a member may still be serving a stream of the previous run.
-	isEarly := t.now().Sub(t.startTime) < preambleTimeout+handshakeTimeout+streamTimeout
+	isEarly := time.Since(t.startTime) < preambleTimeout+handshakeTimeout+streamTimeout
 	if err == nil && !isEarly && sighting.Random != t.tagPreamble(sighting.Millis, sighting.Random) {
-		t.acceptance.recordImpostor(Impostor{Source: sighting.Source, Witness: from.Name, Time: t.now()})
+		impostor := Impostor{Source: sighting.Source, Witness: from.Name, Time: time.Now()}
+		t.acceptance.update(func(a *Acceptance) { a.Impostor = impostor })
 	}
 	return err
 }

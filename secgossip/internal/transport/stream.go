@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -24,7 +25,7 @@ type stream struct {
 // newMemberlistStream wraps a connection for memberlist after the sync. It sets a new deadline, which applies until
 // memberlist sets its own.
 func (t *Transport) newMemberlistStream(conn *tls.Conn, member *guard.Peer) (*stream, error) {
-	if err := conn.SetDeadline(t.now().Add(streamTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(streamTimeout)); err != nil {
 		return nil, err
 	}
 	return &stream{

@@ -15,7 +15,7 @@ type usedPaths struct {
 
 // markPathUsed records that a packet is being sent to a peer, and reports whether UDP to the peer is blocked.
 func (t *Transport) markPathUsed(p *session) (blocked bool) {
-	blocked = p.path.useForPacket(t.now())
+	blocked = p.path.useForPacket(time.Now())
 	if !p.isTracked.Load() && !p.isTracked.Swap(true) {
 		t.usedPaths.mu.Lock()
 		defer t.usedPaths.mu.Unlock()
