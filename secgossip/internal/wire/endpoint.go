@@ -40,15 +40,3 @@ func checkEndpoint(endpoint netip.AddrPort) error {
 	}
 	return nil
 }
-
-// countLoopback returns the number of loopback endpoints. A valid record has either only loopback endpoints
-// or none.
-func countLoopback(endpoints []netip.AddrPort) int {
-	count := 0
-	for _, endpoint := range endpoints {
-		if endpoint.Addr().IsLoopback() {
-			count++
-		}
-	}
-	return count
-}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"errors"
 	"fmt"
@@ -163,8 +164,5 @@ func (s Statement) checkStatement() error {
 	if issued := s.IssuedAt.Unix(); issued <= 0 || issued > maxUnixSeconds {
 		return errors.New("time out of range")
 	}
-	if len(s.Reason) == 0 || len(s.Reason) > MaxReason {
-		return fmt.Errorf("a reason of %d bytes, want 1 to %d", len(s.Reason), MaxReason)
-	}
-	return s.checkRevocations()
+	return cmp.Or(checkLength("reason", len(s.Reason), MaxReason), s.checkRevocations())
 }

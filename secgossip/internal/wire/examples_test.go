@@ -244,7 +244,7 @@ func codecs() []codec {
 			if err != nil {
 				return nil, err
 			}
-			return reencode(f.Raw, f.message.Payload, leaveBody(f.LeaveMessage))
+			return reencode(f.Raw, f.message.Payload, f.LeaveMessage)
 		}},
 		{name: "health report", example: func(t testing.TB) []byte {
 			return must(t)(SignHealthReport(testKey(1), testCluster, testHealthReport()))

@@ -31,10 +31,6 @@ const (
 	PurposeRelease Purpose = 12 // ask a member for the full version of its program
 )
 
-func (p Purpose) isKnownPurpose() bool {
-	return p >= PurposeGossip && p <= PurposeRelease
-}
-
 // IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets instead.
 func (p Purpose) IsReversible() bool {
 	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues ||
@@ -104,7 +100,7 @@ func ParseHello(body []byte) (Hello, error) {
 }
 
 func (h Hello) checkHello() error {
-	if !h.Purpose.isKnownPurpose() {
+	if h.Purpose < PurposeGossip || h.Purpose > PurposeRelease {
 		return fmt.Errorf("unknown purpose %d", h.Purpose)
 	}
 	if len(h.Record) == 0 || len(h.Record) > MaxRecord {

@@ -27,7 +27,7 @@ func ParseHistoryRequest(body []byte) (HistoryRequest, error) {
 		return HistoryRequest{}, fmt.Errorf("request for history: %d bytes", len(body))
 	}
 	millis := binary.BigEndian.Uint64(body)
-	r := HistoryRequest{StartTime: time.UnixMilli(int64(millis)).UTC()}
+	r := HistoryRequest{StartTime: fromMillis(millis)}
 	if err := checkTimeRange(r.StartTime); err != nil {
 		return HistoryRequest{}, fmt.Errorf("request for history: %w", err)
 	}

@@ -15,14 +15,8 @@ const leaveLabel = "secgossip/1 farewell"
 // A LeaveMessage declares that a node leaves the cluster permanently. A node that leaves without this message
 // is expected to return. Leave messages travel in the same lists as removals. Protocol 3.9.
 type LeaveMessage struct {
-	Name     string
-	Sequence uint64 // sequence of the node's last record; a later record cancels the message
-}
-
-// leaveBody is the signed CBOR map.
-type leaveBody struct {
 	Name     string `cbor:"1,keyasint"`
-	Sequence uint64 `cbor:"2,keyasint"`
+	Sequence uint64 `cbor:"2,keyasint"` // sequence of the node's last record; a later record cancels the message
 }
 
 // A SignedLeaveMessage is a parsed leave message with its signature. It is not authentic until Verify succeeds.
@@ -36,20 +30,20 @@ func SignLeaveMessage(key crypto.Signer, cluster [32]byte, f LeaveMessage) ([]by
 	if err := f.checkFields(); err != nil {
 		return nil, fmt.Errorf("leave message: %w", err)
 	}
-	return cose.SignBody(key, cose.Context(leaveLabel, cluster), leaveBody(f))
+	return cose.SignBody(key, cose.Context(leaveLabel, cluster), f)
 }
 
 // ParseLeaveMessage reads a signed leave message without verifying it. The result shares no memory with raw.
 func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
-	var body leaveBody
+	var body LeaveMessage
 	signed, err := parseSigned(raw, MaxLeaveMessage, leaveLabel, &body)
 	if err == nil {
-		err = LeaveMessage(body).checkFields()
+		err = body.checkFields()
 	}
 	if err != nil {
 		return SignedLeaveMessage{}, fmt.Errorf("leave message: %w", err)
 	}
-	return SignedLeaveMessage{LeaveMessage(body), signed}, nil
+	return SignedLeaveMessage{body, signed}, nil
 }
 
 func (m LeaveMessage) checkFields() error {

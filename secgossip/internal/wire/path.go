@@ -30,11 +30,7 @@ func ParseChallenge(payload []byte) (Challenge, error) {
 		return Challenge{}, fmt.Errorf("challenge: %d bytes, want %d", len(payload), ChallengeSize)
 	}
 	c := Challenge{Token: [8]byte(payload), Try: payload[8]}
-	var padding byte
-	for _, b := range payload[9:] {
-		padding |= b
-	}
-	if padding != 0 {
+	if !isAllZero(payload[9:]) {
 		return Challenge{}, errPadding
 	}
 	return c, nil

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 )
@@ -36,9 +37,7 @@ func ParsePlaintext(plaintext []byte) (payload []byte, ok bool) {
 	if HeaderSize+len(plaintext)+TagSize != DatagramSize(end-LengthSize) || len(plaintext) > LengthSize+MaxPayload {
 		return nil, false
 	}
-	var padding byte
-	for _, b := range plaintext[end:] {
-		padding |= b
-	}
-	return plaintext[LengthSize:end:end], padding == 0
+	return plaintext[LengthSize:end:end], isAllZero(plaintext[end:])
 }
+
+func isAllZero(padding []byte) bool { return bytes.Count(padding, []byte{0}) == len(padding) }

@@ -59,11 +59,7 @@ func ParseEcho(payload []byte) (Echo, error) {
 	if len(payload) != 9 && len(payload) != ChallengeSize || payload[8] >= MaxEndpoints {
 		return Echo{}, errors.New("echo: wrong length, or no such endpoint")
 	}
-	var padding byte
-	for _, b := range payload[9:] {
-		padding |= b
-	}
-	if padding != 0 {
+	if !isAllZero(payload[9:]) {
 		return Echo{}, errors.New("echo: padding is not zero")
 	}
 	return Echo{Token: [8]byte(payload), Endpoint: payload[8], IsFullSize: len(payload) > 9}, nil

@@ -120,11 +120,9 @@ func (r Record) checkRecord() error {
 			return fmt.Errorf("endpoint %v twice", endpoint)
 		}
 	}
-	if local := countLoopback(r.Endpoints); local > 0 && local < len(r.Endpoints) {
+	isLoopback := r.Endpoints[0].Addr().IsLoopback()
+	if slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr().IsLoopback() != isLoopback }) {
 		return errors.New("loopback endpoints mixed with other endpoints")
 	}
-	if len(r.Credential) == 0 || len(r.Credential) > MaxCredential {
-		return fmt.Errorf("a credential of %d bytes, want 1 to %d", len(r.Credential), MaxCredential)
-	}
-	return nil
+	return checkLength("credential", len(r.Credential), MaxCredential)
 }

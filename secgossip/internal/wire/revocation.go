@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/sha256"
 	"encoding/binary"
@@ -62,10 +63,9 @@ type Subject struct {
 }
 
 // Hash returns the identifier of the subject in epoch statements.
-func (s Subject) Hash() (hash [SubjectSize]byte) {
+func (s Subject) Hash() [SubjectSize]byte {
 	sum := sha256.Sum256([]byte(subjectLabel + string([]byte{byte(s.Kind)}) + string(s.Key[:]) + s.Name))
-	copy(hash[:], sum[:])
-	return hash
+	return [SubjectSize]byte(sum[:])
 }
 
 // A Revocation is a keeper's order that revokes the certificates for a name or key that were issued before a
@@ -116,9 +116,9 @@ func ParseRevocation(raw []byte) (SignedRevocation, error) {
 	r := Revocation{
 		Verb:         Verb(body.Verb),
 		Subject:      Subject{Kind: Kind(body.Kind), Name: body.Name, Key: body.Key},
-		IssuedBefore: time.UnixMilli(int64(body.IssuedBefore)).UTC(), // check rejects a value that has overflowed
+		IssuedBefore: fromMillis(body.IssuedBefore),
 		Keeper:       body.Keeper,
-		IssuedAt:     time.UnixMilli(int64(body.IssuedAt)).UTC(),
+		IssuedAt:     fromMillis(body.IssuedAt),
 		Reason:       body.Reason,
 	}
 	if err := r.checkRevocation(); err != nil {
@@ -147,23 +147,16 @@ func (r Revocation) checkRevocation() error {
 	if r.Kind != KindNode && r.Kind != KindClient {
 		return fmt.Errorf("unknown kind %d", r.Kind)
 	}
-	for _, name := range []string{r.Name, r.Keeper} {
-		if err := checkNameLength(name); err != nil {
-			return err
-		}
+	if err := cmp.Or(checkNameLength(r.Name), checkNameLength(r.Keeper)); err != nil {
+		return err
 	}
-	for _, at := range []time.Time{r.IssuedBefore, r.IssuedAt} {
-		if ms := at.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
-			return errors.New("time out of range")
-		}
+	if err := cmp.Or(checkTimeRange(r.IssuedBefore), checkTimeRange(r.IssuedAt)); err != nil {
+		return err
 	}
 	if (r.Verb == VerbBan) != r.IssuedBefore.Equal(Forever) {
 		return errors.New("a ban must be permanent, and other revocations must not be")
 	}
-	if len(r.Reason) == 0 || len(r.Reason) > MaxReason {
-		return fmt.Errorf("a reason of %d bytes, want 1 to %d", len(r.Reason), MaxReason)
-	}
-	return nil
+	return checkLength("reason", len(r.Reason), MaxReason)
 }
 
 // A NamedRevocation is a reference to a revocation in an install statement. A member serves the epoch's
@@ -182,7 +175,7 @@ func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
 		return NamedRevocation{}, fmt.Errorf("a named revocation of %d bytes, want %d", len(raw), NamedRevocationSize)
 	}
 	issued := binary.BigEndian.Uint64(raw[SubjectSize:])
-	return NamedRevocation{Subject: [SubjectSize]byte(raw), IssuedAt: time.UnixMilli(int64(issued)).UTC()}, nil
+	return NamedRevocation{Subject: [SubjectSize]byte(raw), IssuedAt: fromMillis(issued)}, nil
 }
 
 // checkRevocations validates the revocation fields of a statement. Named revocations require a digest, and
@@ -199,7 +192,7 @@ func (s Statement) checkRevocations() error {
 		return errors.New("named revocations without a digest")
 	}
 	for i, named := range s.NamedRevocations {
-		if ms := named.IssuedAt.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
+		if checkTimeRange(named.IssuedAt) != nil {
 			return errors.New("time of a named revocation out of range")
 		}
 		if i > 0 && bytes.Compare(s.NamedRevocations[i-1].Subject[:], named.Subject[:]) >= 0 {

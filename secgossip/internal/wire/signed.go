@@ -38,9 +38,12 @@ func (s SignedMessage) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 }
 
 // checkNameLength returns an error unless name has 1 to MaxName bytes.
-func checkNameLength(name string) error {
-	if len(name) == 0 || len(name) > MaxName {
-		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(name), MaxName)
+func checkNameLength(name string) error { return checkLength("name", len(name), MaxName) }
+
+// checkLength returns an error unless a field has 1 to limit bytes.
+func checkLength(field string, length, limit int) error {
+	if length == 0 || length > limit {
+		return fmt.Errorf("a %s of %d bytes, want 1 to %d", field, length, limit)
 	}
 	return nil
 }

@@ -74,10 +74,10 @@ func ParseValue(raw []byte) (SignedValue, error) {
 	}
 	return SignedValue{Value{
 		Name: body.Name, Text: body.Text, Number: body.Number,
-		ID: body.ID, Time: time.UnixMilli(int64(body.Time)).UTC(),
+		ID: body.ID, Time: fromMillis(body.Time),
 		Client: body.Client, ClientKey: body.ClientKey, Token: body.Token,
 		TokenBegin: time.Unix(int64(body.TokenBegin), 0).UTC(), TokenSigner: body.TokenSigner,
-		Keeper: body.Keeper, IssuedAt: time.UnixMilli(int64(body.IssuedAt)).UTC(),
+		Keeper: body.Keeper, IssuedAt: fromMillis(body.IssuedAt),
 	}, signed}, nil
 }
 
