@@ -115,9 +115,7 @@ func (s *Store) Load() error {
 		s.identities[identityKey{identity.Kind, identity.Name, identity.Key}] = &identity
 	}
 	for _, revocation := range records.Revocations {
-		s.revocations[revocationKey{
-			identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt,
-		}] = &revocation
+		s.revocations[revocation.mapKey()] = &revocation
 	}
 	s.values = records.Values
 	return err

@@ -108,6 +108,10 @@ type revocationKey struct {
 	issuedAt int64
 }
 
+func (r *Revocation) mapKey() revocationKey {
+	return revocationKey{identityKey{r.Kind, r.Name, r.Key}, r.KeeperKey, r.IssuedAt}
+}
+
 // Trust reads credentials that this host has verified, and applies the trust lists.
 type Trust interface {
 	ReadVerified(credential []byte) (*pki.Credential, error)
@@ -264,9 +268,7 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 		Signer: keeper.Signer(), observation: s.newObservation(),
 		Reason: r.Reason,
 	}
-	key := revocationKey{
-		identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt,
-	}
+	key := revocation.mapKey()
 	if known := s.revocations[key]; known != nil {
 		// Earlier releases lack the reason.
 		known.Reason, s.isChanged = r.Reason, s.isChanged || known.Reason != r.Reason

@@ -78,10 +78,7 @@ func (q *Queue) SpreadEach(items [][]byte) {
 // SpreadUntil is like Spread, for items that are useless after a deadline. The items leave the queue at the
 // deadline, even if this node has no peers.
 func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
-	payload, err := q.kind.Batch().Append(nil, items)
-	if err != nil {
-		panic("internal error: an item larger than its limit: " + err.Error())
-	}
+	payload := encodeBatch(q.kind, items...)
 	q.mu.Lock()
 	q.insertLocked(&item{payload: payload, deadline: deadline})
 	q.mu.Unlock()

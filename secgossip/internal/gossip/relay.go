@@ -71,7 +71,7 @@ type Event struct {
 
 // Add queues an event for this node's children in the trees. Call Flush to send it.
 func (r *Relay) Add(event Event) {
-	batch := encodeBatch(event.Raw)
+	batch := encodeBatch(wire.PacketEvents, event.Raw)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	count := defaultTreeCount
@@ -86,17 +86,17 @@ func (r *Relay) Add(event Event) {
 		r.queues[to] = line[max(0, len(line)-MaxQueued):]
 		for _, raw := range event.Predecessors {
 			if len(r.repairs) < MaxQueued { // otherwise summaries reveal a loss
-				r.repairs = append(r.repairs, packet{to, encodeBatch(raw)})
+				r.repairs = append(r.repairs, packet{to, encodeBatch(wire.PacketRepair, raw)})
 			}
 		}
 	}
 }
 
-// encodeBatch returns a batch with one event.
-func encodeBatch(event []byte) []byte {
-	batch, err := wire.BatchEvents.Append(nil, [][]byte{event})
+// encodeBatch returns the batch that packets of a type contain.
+func encodeBatch(kind wire.PacketType, items ...[]byte) []byte {
+	batch, err := kind.Batch().Append(nil, items)
 	if err != nil {
-		panic("internal error: an event larger than its limit: " + err.Error())
+		panic("internal error: an item larger than its limit: " + err.Error())
 	}
 	return batch
 }

@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -120,12 +121,7 @@ func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 		return ErrTooManyEpochs
 	}
 	epochs = append(slices.Clone(epochs), epoch)
-	slices.SortFunc(epochs, func(a, b *inboxEpoch[P]) int { // newest first
-		if a.number > b.number {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(epochs, func(a, b *inboxEpoch[P]) int { return cmp.Compare(b.number, a.number) }) // newest first
 	in.epochs.Store(&epochs)
 	return nil
 }

@@ -1,6 +1,10 @@
 package seal
 
-import "github.com/secgossip/secgossip/secgossip/internal/wire"
+import (
+	"slices"
+
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
 
 // removedEpochs records the epochs that were removed from an Inbox. Another member may still serve such an
 // epoch. Adding it again would start with empty replay windows, and so allow replays.
@@ -26,13 +30,5 @@ func (r *removedEpochs) addEpoch(number uint64, fingerprint [wire.HeaderSize]byt
 }
 
 func (r *removedEpochs) hasEpoch(number uint64, fingerprint [wire.HeaderSize]byte) bool {
-	if number <= r.floor {
-		return true
-	}
-	for _, e := range r.list {
-		if e == (removedEpoch{number, fingerprint}) {
-			return true
-		}
-	}
-	return false
+	return number <= r.floor || slices.Contains(r.list, removedEpoch{number, fingerprint})
 }
