@@ -102,12 +102,10 @@ func addTags(vars, tags map[string]string) error {
 // and replaces each character outside [A-Z0-9_] with "_".
 func variableName(tag string) string {
 	return strings.Map(func(r rune) rune {
-		switch {
-		case r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '_':
+		if r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
 			return r
-		default:
-			return '_'
 		}
+		return '_'
 	}, strings.ToUpper(tag))
 }
 

@@ -34,7 +34,7 @@ func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
 		if err != nil || json.Unmarshal(line, &d) != nil || string(d.Payload) != text || bytes.Count(line, []byte("\n")) != 1 {
 			t.Errorf("payload %q is read as %q, %v", text, line, err)
 		}
-		if (d.Text != nil) != utf8.ValidString(text) || d.Text != nil && *d.Text != text {
+		if (d.Text != "") != utf8.ValidString(text) || d.Text != "" && d.Text != text {
 			t.Errorf("payload %q as text is %v", text, d.Text)
 		}
 

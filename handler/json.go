@@ -18,12 +18,12 @@ type jsonEvent struct {
 	ID        string        `json:"id,omitempty"`
 	LTime     uint64        `json:"ltime,omitempty"`
 	Payload   []byte        `json:"payload,omitempty"` // base64
-	Text      *string       `json:"text,omitempty"`    // the payload, if it is UTF-8
+	Text      string        `json:"text,omitempty"`    // the payload, if it is UTF-8
 	Principal string        `json:"principal,omitempty"`
 	Token     string        `json:"token,omitempty"`
 	Origin    string        `json:"origin,omitempty"`
-	ExpiresAt *time.Time    `json:"expires,omitempty"`
-	Deadline  *time.Time    `json:"deadline,omitempty"`
+	ExpiresAt time.Time     `json:"expires,omitzero"`
+	Deadline  time.Time     `json:"deadline,omitzero"`
 	Members   []jsonMember  `json:"members,omitempty"`
 	Epoch     *jsonEpoch    `json:"epoch,omitempty"`
 	LocalNode jsonLocalNode `json:"self"`
@@ -82,12 +82,11 @@ func jsonInput(e Event) ([]byte, error) {
 	d := jsonEvent{
 		Event: string(e.Kind), Name: e.Name, ID: e.EventID, LTime: e.LTime, Payload: e.Payload,
 		Principal: e.Principal, Token: e.TokenID, Origin: e.Origin,
-		ExpiresAt: timeOrNone(e.Expires), Deadline: timeOrNone(e.Deadline),
+		ExpiresAt: e.Expires.UTC(), Deadline: e.Deadline.UTC(),
 		LocalNode: jsonLocalNode{Name: e.SelfName, Tags: orEmpty(e.SelfTags)},
 	}
-	if len(e.Payload) > 0 && utf8.Valid(e.Payload) {
-		text := string(e.Payload)
-		d.Text = &text
+	if utf8.Valid(e.Payload) {
+		d.Text = string(e.Payload)
 	}
 	for _, m := range e.Members {
 		d.Members = append(d.Members,
@@ -131,14 +130,6 @@ func (e *jsonEvent) checkText() error {
 		}
 	}
 	return nil
-}
-
-func timeOrNone(t time.Time) *time.Time {
-	if t.IsZero() {
-		return nil
-	}
-	t = t.UTC()
-	return &t
 }
 
 func orEmpty(tags map[string]string) map[string]string {

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -43,13 +44,10 @@ type queryRun struct {
 }
 
 func newQueryRuns(config Config) *queryRuns {
-	q := &queryRuns{
-		onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, byID: make(map[string]*queryRun),
+	return &queryRuns{
+		onAnswer: config.OnAnswer, onDelay: config.OnDelay, byID: make(map[string]*queryRun),
+		logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}
-	if q.logger == nil {
-		q.logger = slog.New(slog.DiscardHandler)
-	}
-	return q
 }
 
 // registerQuery registers a query and its number of handlers. If there is no handler, or too many queries are
@@ -168,9 +166,7 @@ func (q *queryRuns) noteEndedRun(e Event, failure string) {
 	q.mu.Lock()
 	last := false
 	if run := q.byID[e.EventID]; run != nil {
-		if run.failure == "" {
-			run.failure = failure
-		}
+		run.failure = cmp.Or(run.failure, failure)
 		failure = run.failure
 		if run.handlers--; run.handlers == 0 {
 			last = true

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -115,12 +116,10 @@ func (r Result) isRetryable() bool {
 // historyLength is the number of results that History keeps.
 const historyLength = 64
 
-// history is a ring buffer of the latest results.
+// history holds the latest results, oldest first.
 type history struct {
-	mu        sync.Mutex
-	results   [historyLength]Result
-	nextIndex int
-	length    int
+	mu      sync.Mutex
+	results []Result
 }
 
 // add stores r without its payload, members, tags and answer. Otherwise payloads of 1 MiB would add 64 MiB to
@@ -130,18 +129,15 @@ func (h *history) add(r Result) {
 	r.answer = nil
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.results[h.nextIndex] = r
-	h.nextIndex = (h.nextIndex + 1) % historyLength
-	h.length = min(h.length+1, historyLength)
+	if len(h.results) == historyLength {
+		h.results = slices.Delete(h.results, 0, 1)
+	}
+	h.results = append(h.results, r)
 }
 
 // listResults returns the results, oldest first.
 func (h *history) listResults() []Result {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	list := make([]Result, 0, h.length)
-	for i := range h.length {
-		list = append(list, h.results[(h.nextIndex-h.length+i+historyLength)%historyLength])
-	}
-	return list
+	return append([]Result{}, h.results...)
 }
