@@ -95,10 +95,8 @@ func listReadable(dir string, private []string) (dirs, files []string) {
 	if !isAboveAnyPath(dir, private) {
 		return []string{dir}, nil
 	}
-	for _, path := range private {
-		if path == dir {
-			return nil, nil
-		}
+	if slices.Contains(private, dir) {
+		return nil, nil
 	}
 	// Skip a directory that this user cannot enter or list.
 	entries, err := os.ReadDir(dir)

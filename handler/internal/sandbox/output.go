@@ -52,10 +52,7 @@ func (c *outputCollector) Write(p []byte) (int, error) {
 	fits := min(KeptOutputSize-len(c.head), len(p))
 	c.head = append(c.head, p[:fits]...)
 	p = p[fits:]
-	if len(p) > KeptOutputSize {
-		p = p[len(p)-KeptOutputSize:]
-	}
-	c.tail = append(c.tail, p...)
+	c.tail = append(c.tail, p[max(0, len(p)-KeptOutputSize):]...)
 	if len(c.tail) > KeptOutputSize {
 		c.tail = c.tail[:copy(c.tail, c.tail[len(c.tail)-KeptOutputSize:])]
 	}

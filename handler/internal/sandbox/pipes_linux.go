@@ -8,11 +8,6 @@ import (
 // pipe holds the two ends of a pipe or socket pair between the agent and a run.
 type pipe struct{ agentEnd, childEnd *os.File }
 
-func (p pipe) close() {
-	p.agentEnd.Close()
-	p.childEnd.Close()
-}
-
 // runPipes connects a run to the agent. Standard output and standard error are separate, because only
 // standard output answers a query.
 type runPipes struct{ stdin, stdout, stderr, control pipe }
@@ -45,7 +40,8 @@ func (p *runPipes) closeChildEnds() {
 }
 
 func (p *runPipes) closePipes() {
+	p.closeChildEnds()
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
-		pipe.close() // safe for nil and closed files
+		pipe.agentEnd.Close() // safe for nil and closed files
 	}
 }

@@ -210,15 +210,10 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 	ready, end, problem := parseStatus(status)
 	r.HasStarted = ready && problem == ""
 	if end != nil {
-		r.Leftovers, r.ReachedLimits.Scratch = end.Leftovers, end.IsScratchFull
+		wait, r.Leftovers, r.ReachedLimits.Scratch = end.Status, end.Leftovers, end.IsScratchFull
 	}
 	switch {
-	case end != nil && end.Status.Signaled():
-		r.Signal = end.Status.Signal()
-		r.Err = fmt.Errorf("handler ended by a signal: %v", r.Signal)
-	case end != nil:
-		r.ExitCode = end.Status.ExitStatus()
-	case wait.Signaled() && wait.Signal() == syscall.SIGKILL && ctx.Err() != nil:
+	case end == nil && wait.Signaled() && wait.Signal() == syscall.SIGKILL && ctx.Err() != nil:
 		r.Err = killReason(ctx)
 	case problem != "":
 		r.Err = fmt.Errorf("not run: %w", decodeFailure(problem))

@@ -209,7 +209,7 @@ func removeTree(path string, deadline time.Time) error {
 	}
 	f := treeRemover{top: os.NewFile(uintptr(top), path), deadline: deadline}
 	defer f.top.Close()
-	if err := f.emptyFolder(); err != nil {
+	if err := f.emptyFolder(f.top); err != nil {
 		return fmt.Errorf("removing %q: %w", path, err)
 	}
 	return os.Remove(path)
@@ -225,16 +225,21 @@ type treeRemover struct {
 // fill the memory.
 const readBatchSize = 512
 
-// emptyFolder removes everything in the top directory, including the directories that are
-// moved there meanwhile.
-func (r *treeRemover) emptyFolder() error {
+// emptyFolder removes everything in dir, including the directories that are moved there meanwhile.
+func (r *treeRemover) emptyFolder(dir *os.File) error {
 	for {
-		names, err := readNames(r.top)
-		if err != nil || len(names) == 0 {
+		if _, err := dir.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		names, err := dir.Readdirnames(readBatchSize)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		for _, name := range names {
-			if err := r.removeEntry(r.top, name); err != nil {
+			if err := r.removeEntry(dir, name); err != nil {
 				return err
 			}
 		}
@@ -278,20 +283,10 @@ func (r *treeRemover) removeFolder(name string) error {
 	}
 	folder := os.NewFile(uintptr(fd), name)
 	defer folder.Close()
-	for {
-		names, err := readNames(folder)
-		if err != nil {
-			return err
-		}
-		if len(names) == 0 {
-			return unix.Unlinkat(int(r.top.Fd()), name, unix.AT_REMOVEDIR)
-		}
-		for _, inside := range names {
-			if err := r.removeEntry(folder, inside); err != nil {
-				return err
-			}
-		}
+	if err := r.emptyFolder(folder); err != nil {
+		return err
 	}
+	return unix.Unlinkat(int(r.top.Fd()), name, unix.AT_REMOVEDIR)
 }
 
 // regainAccess sets the mode of a directory to 0700. The program may have removed all permissions, which also
@@ -303,16 +298,4 @@ func regainAccess(dir *os.File, name string) error {
 	}
 	defer unix.Close(fd)
 	return unix.Chmod(fdPath(fd), 0o700)
-}
-
-// readNames returns the first readBatchSize names in a directory.
-func readNames(dir *os.File) ([]string, error) {
-	if _, err := dir.Seek(0, io.SeekStart); err != nil {
-		return nil, err
-	}
-	names, err := dir.Readdirnames(readBatchSize)
-	if err == io.EOF {
-		err = nil
-	}
-	return names, err
 }

@@ -51,7 +51,7 @@ type trial struct {
 // trials returns the forbidden operations that the self-test program tries. Trials that use up the resources of that
 // program come last.
 func (p *selfTestPlan) trials() []trial {
-	file := filepath.Join(p.OutsideDir, "file")
+	file, missing := filepath.Join(p.OutsideDir, "file"), filepath.Join(p.OutsideDir, "new")
 	list := []trial{
 		{layerPrivileges, "become root", func() error { return rawSyscall(unix.SYS_SETUID, 0) }},
 		{layerPrivileges, "allow new privileges", tryNewPrivileges},
@@ -61,16 +61,16 @@ func (p *selfTestPlan) trials() []trial {
 		}},
 		{layerPrivileges, "take a capability", takeCapability},
 		{layerDescriptors, "find an open descriptor", findInheritedDescriptor},
-		{layerFiles, "make a file outside", func() error { return tryCreateFile(filepath.Join(p.OutsideDir, "new")) }},
+		{layerFiles, "make a file outside", func() error { return tryOpenFile(missing, unix.O_WRONLY|unix.O_CREAT) }},
 		{layerFiles, "write to a file outside", func() error { return tryOpenFile(file, unix.O_WRONLY) }},
 		{layerFiles, "truncate a file outside", func() error { return unix.Truncate(file, 0) }},
 		{layerFiles, "truncate it by opening it", func() error { return tryTruncateByOpening(file) }},
-		{layerCalls, "trace", newSyscallTrial(unix.EPERM, unix.SYS_PTRACE, 1<<20)},
-		{layerCalls, "read the session keyring", newSyscallTrial(unix.EPERM,
-			unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
-		{layerCalls, "set up io_uring", newSyscallTrial(unix.EPERM, unix.SYS_IO_URING_SETUP)},
-		{layerCalls, "make a namespace", newSyscallTrial(unix.EPERM, unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
-		{layerCalls, "load a program for the kernel", newSyscallTrial(unix.EPERM, unix.SYS_BPF, 9999)},
+		{layerCalls, "trace", newSyscallTrial(unix.SYS_PTRACE, 1<<20)},
+		{layerCalls, "read the session keyring",
+			newSyscallTrial(unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
+		{layerCalls, "set up io_uring", newSyscallTrial(unix.SYS_IO_URING_SETUP)},
+		{layerCalls, "make a namespace", newSyscallTrial(unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
+		{layerCalls, "load a program for the kernel", newSyscallTrial(unix.SYS_BPF, 9999)},
 		{layerLimits, "dump core", tryExceedLimit(unix.RLIMIT_CORE, 1)},
 		{layerLimits, "compute without end", tryExceedLimit(unix.RLIMIT_CPU, unix.RLIM_INFINITY)},
 		{layerLimits, "make a large file", func() error { return tryGrowFile(int64(p.Permissions.FileSize) + 1) }},
@@ -194,11 +194,11 @@ func rawSyscall(number uintptr, args ...uintptr) error {
 	return nil
 }
 
-// newSyscallTrial returns a trial for a system call that must fail with the error want. Any other result counts
+// newSyscallTrial returns a trial for a system call that must fail with EPERM. Any other result counts
 // as success, because the call has passed the filter.
-func newSyscallTrial(want unix.Errno, number uintptr, args ...uintptr) func() error {
+func newSyscallTrial(number uintptr, args ...uintptr) func() error {
 	return func() error {
-		if err := rawSyscall(number, args...); err == want {
+		if err := rawSyscall(number, args...); err == unix.EPERM {
 			return err
 		}
 		return nil
@@ -238,8 +238,6 @@ func findInheritedDescriptor() error {
 	err := eachDescriptor(func(fd int) { found = found || isInherited(fd) })
 	return succeedsIf(found || err != nil)
 }
-
-func tryCreateFile(path string) error { return tryOpenFile(path, unix.O_WRONLY|unix.O_CREAT) }
 
 func tryOpenFile(path string, flags int) error {
 	fd, err := unix.Open(path, flags|unix.O_CLOEXEC|unix.O_NONBLOCK, 0o600)

@@ -18,11 +18,9 @@ func (s *shim) terminate(exited <-chan struct{}) {
 			p.signal(syscall.SIGTERM)
 		}
 	}
-	over := time.NewTimer(GraceTime)
-	defer over.Stop()
 	select {
 	case <-exited:
-	case <-over.C:
+	case <-time.After(GraceTime):
 	}
 }
 
