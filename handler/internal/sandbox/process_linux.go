@@ -5,6 +5,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
 // process describes a live process, as /proc shows it.
@@ -15,12 +17,7 @@ type process struct {
 
 // listProcesses returns all live processes that this process can see.
 func listProcesses() (all []process) {
-	folder, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	defer folder.Close()
-	entries, _ := folder.Readdirnames(-1)
+	entries, _ := confine.ListProcFolder("/proc") // without /proc, this process sees none
 	for _, entry := range entries {
 		if pid, err := strconv.Atoi(entry); err == nil {
 			if p, ok := readProcess(pid); ok {
