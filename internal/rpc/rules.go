@@ -8,75 +8,47 @@ import (
 // Rules returns the grants that the authorization gate requires for each procedure. The gate refuses a
 // procedure that has no rule.
 func Rules() map[string]rpcauth.Rule {
+	reads := func(anyOf ...rpcauth.Verb) rpcauth.Rule { return rpcauth.Rule{AnyOf: anyOf} }
+	mutates := func(anyOf ...rpcauth.Verb) rpcauth.Rule { return rpcauth.Rule{AnyOf: anyOf, Mutates: true} }
 	return map[string]rpcauth.Rule{
-		secgossipv1connect.AgentServiceFireEventProcedure:    {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},
-		secgossipv1connect.AgentServiceFireEventsProcedure:   {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},
-		secgossipv1connect.AgentServiceFollowEventProcedure:  {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}},
-		secgossipv1connect.AgentServiceListMembersProcedure:  {AnyOf: []rpcauth.Verb{rpcauth.MembersRead}},
-		secgossipv1connect.AgentServiceGetInfoProcedure:      {AnyOf: []rpcauth.Verb{rpcauth.MembersRead}},
-		secgossipv1connect.AgentServiceListProblemsProcedure: {AnyOf: []rpcauth.Verb{rpcauth.MembersRead}},
-		secgossipv1connect.AgentServiceStreamEventsProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Monitor}},
-		secgossipv1connect.AgentServiceLeaveProcedure:        {AnyOf: []rpcauth.Verb{rpcauth.NodeLeave}, Mutates: true},
-		secgossipv1connect.AgentServiceRotateKeysProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.KeysRotate}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceListHandlersProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Monitor}},
-		secgossipv1connect.AgentServiceListRunsProcedure:     {AnyOf: []rpcauth.Verb{rpcauth.Monitor}},
-		secgossipv1connect.AgentServiceReloadProcedure:       {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
-		secgossipv1connect.AgentServiceListKeysProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.KeysRead, rpcauth.KeysRotate},
-		},
-		secgossipv1connect.AgentServiceRevokeProcedure: {AnyOf: []rpcauth.Verb{rpcauth.NodeEvict}, Mutates: true},
+		secgossipv1connect.AgentServicePrepareEventProcedure:  reads(rpcauth.FireEvent),
+		secgossipv1connect.AgentServiceFireEventProcedure:     mutates(rpcauth.FireEvent),
+		secgossipv1connect.AgentServiceFireEventsProcedure:    mutates(rpcauth.FireEvent),
+		secgossipv1connect.AgentServiceFollowEventProcedure:   reads(rpcauth.FireEvent),
+		secgossipv1connect.AgentServiceSetValueProcedure:      mutates(rpcauth.FireEvent),
+		secgossipv1connect.AgentServiceListValuesProcedure:    reads(rpcauth.FireEvent, rpcauth.Monitor),
+		secgossipv1connect.AgentServiceFollowChangesProcedure: reads(rpcauth.FireEvent, rpcauth.Monitor),
 
-		secgossipv1connect.AgentServiceRevokeNameProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.NodeEvict}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceListRevocationsProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.MembersRead, rpcauth.NodeEvict},
-		},
-		secgossipv1connect.AgentServiceStreamLogsProcedure:        {AnyOf: []rpcauth.Verb{rpcauth.Monitor}},
-		secgossipv1connect.AgentServiceEstimateRoundTripProcedure: {AnyOf: []rpcauth.Verb{rpcauth.MembersRead}},
-		secgossipv1connect.AgentServiceProbeMembersProcedure:      {AnyOf: []rpcauth.Verb{rpcauth.MembersRead}},
+		secgossipv1connect.AgentServicePrepareQueryProcedure: reads(rpcauth.AskQuery, rpcauth.FireEvent, rpcauth.Monitor),
+		secgossipv1connect.AgentServiceAskQueryProcedure:     mutates(rpcauth.AskQuery, rpcauth.FireEvent, rpcauth.Monitor),
+		secgossipv1connect.AgentServiceRespondQueryProcedure: mutates(rpcauth.AnswerQuery),
 
-		secgossipv1connect.AgentServicePrepareEventProcedure: {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}},
-		secgossipv1connect.AgentServicePrepareQueryProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.AskQuery, rpcauth.FireEvent, rpcauth.Monitor},
-		},
-		secgossipv1connect.AgentServiceAskQueryProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.AskQuery, rpcauth.FireEvent, rpcauth.Monitor}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceRespondQueryProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.AnswerQuery}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceJoinProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.NodeJoin}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceUpdateTagsProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.NodeTags}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceForceLeaveProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.NodeLeave}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceInviteProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.EnrollMint, rpcauth.TokenMint}, Mutates: true,
-		},
-		secgossipv1connect.AgentServiceListInvitationsProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.EnrollMint, rpcauth.TokenMint},
-		},
-		secgossipv1connect.AgentServiceRenewClientProcedure: {Anyone: true, Mutates: true},
-		secgossipv1connect.AgentServiceFetchTrustProcedure:  {Anyone: true},
-		secgossipv1connect.AgentServiceTakeTrustListProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.NodeEvict}, Mutates: true,
-		},
+		secgossipv1connect.AgentServiceListMembersProcedure:       reads(rpcauth.MembersRead),
+		secgossipv1connect.AgentServiceGetInfoProcedure:           reads(rpcauth.MembersRead),
+		secgossipv1connect.AgentServiceListProblemsProcedure:      reads(rpcauth.MembersRead),
+		secgossipv1connect.AgentServiceEstimateRoundTripProcedure: reads(rpcauth.MembersRead),
+		secgossipv1connect.AgentServiceProbeMembersProcedure:      reads(rpcauth.MembersRead),
+		secgossipv1connect.AgentServiceJoinProcedure:              mutates(rpcauth.NodeJoin),
+		secgossipv1connect.AgentServiceUpdateTagsProcedure:        mutates(rpcauth.NodeTags),
+		secgossipv1connect.AgentServiceLeaveProcedure:             mutates(rpcauth.NodeLeave),
+		secgossipv1connect.AgentServiceForceLeaveProcedure:        mutates(rpcauth.NodeLeave),
 
-		secgossipv1connect.AgentServiceSetValueProcedure: {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},
-		secgossipv1connect.AgentServiceListValuesProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor},
-		},
-		secgossipv1connect.AgentServiceReplaceRootProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
+		secgossipv1connect.AgentServiceStreamEventsProcedure: reads(rpcauth.Monitor),
+		secgossipv1connect.AgentServiceStreamLogsProcedure:   reads(rpcauth.Monitor),
+		secgossipv1connect.AgentServiceListHandlersProcedure: reads(rpcauth.Monitor),
+		secgossipv1connect.AgentServiceListRunsProcedure:     reads(rpcauth.Monitor),
+		secgossipv1connect.AgentServiceReloadProcedure:       mutates(rpcauth.Admin),
 
-		secgossipv1connect.AgentServiceFollowChangesProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor},
-		},
+		secgossipv1connect.AgentServiceListKeysProcedure:        reads(rpcauth.KeysRead, rpcauth.KeysRotate),
+		secgossipv1connect.AgentServiceRotateKeysProcedure:      mutates(rpcauth.KeysRotate),
+		secgossipv1connect.AgentServiceInviteProcedure:          mutates(rpcauth.EnrollMint, rpcauth.TokenMint),
+		secgossipv1connect.AgentServiceListInvitationsProcedure: reads(rpcauth.EnrollMint, rpcauth.TokenMint),
+		secgossipv1connect.AgentServiceRevokeProcedure:          mutates(rpcauth.NodeEvict),
+		secgossipv1connect.AgentServiceRevokeNameProcedure:      mutates(rpcauth.NodeEvict),
+		secgossipv1connect.AgentServiceListRevocationsProcedure: reads(rpcauth.MembersRead, rpcauth.NodeEvict),
+		secgossipv1connect.AgentServiceTakeTrustListProcedure:   mutates(rpcauth.NodeEvict),
+		secgossipv1connect.AgentServiceReplaceRootProcedure:     mutates(rpcauth.Admin),
+		secgossipv1connect.AgentServiceRenewClientProcedure:     {Anyone: true, Mutates: true},
+		secgossipv1connect.AgentServiceFetchTrustProcedure:      {Anyone: true},
 	}
 }
