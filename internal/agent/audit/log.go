@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
 const (
@@ -127,7 +128,7 @@ func (l *Log) openLogFile() error {
 	if end.isDamaged {
 		// Keep the damaged file, so that Read can report it. The chain continues in a new file.
 		l.queue = slices.Insert(l.queue, 0, Record{
-			Time: l.recordTime(), Action: "audit", Result: "damaged",
+			Time: recordTime(), Action: "audit", Result: "damaged",
 			Detail: "records before this one were not as they were written",
 		})
 	}
@@ -135,14 +136,14 @@ func (l *Log) openLogFile() error {
 }
 
 // recordTime returns the current time in UTC, in whole milliseconds.
-func (l *Log) recordTime() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
+func recordTime() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
 // Add queues a record. The log sets Number and Time. If the queue is full, Add drops the record and later
 // logs the number of dropped records.
 func (l *Log) Add(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.Time = l.recordTime()
+	r.Time = recordTime()
 	if len(l.queue) >= maxQueued {
 		l.lostRecords++
 		return
@@ -155,10 +156,7 @@ func (l *Log) Add(r Record) {
 		l.lostRecords = 0
 	}
 	l.queue = append(l.queue, r)
-	select {
-	case l.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
+	pace.WakeLoop(l.wake)
 }
 
 // Head returns the latest record that is on disk.
@@ -215,7 +213,7 @@ func (l *Log) write() error {
 	if l.file == nil || l.size >= maxFileSize {
 		return l.beginFile(waiting, head)
 	}
-	text, head, err := appendRecords(nil, waiting, head)
+	text, head, err := encodeRecords(waiting, head)
 	if err != nil {
 		return err
 	}
@@ -237,8 +235,8 @@ func (l *Log) markWritten(records, size int, head Head) {
 	l.queue, l.head = l.queue[records:], head
 }
 
-func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, error) {
-	var err error
+// encodeRecords returns the lines of the records that follow head, and the new head.
+func encodeRecords(records []Record, head Head) (text []byte, _ Head, err error) {
 	for _, r := range records {
 		if text, head, err = appendRecord(text, r, head); err != nil {
 			return nil, head, err
@@ -255,8 +253,8 @@ func (l *Log) beginFile(waiting []Record, before Head) error {
 	if err != nil {
 		return err
 	}
-	first := Record{Time: l.recordTime(), Action: "checkpoint", Checkpoint: signed, PreviousHash: &before.Hash}
-	text, head, err := appendRecords(nil, append([]Record{first}, waiting...), before)
+	first := Record{Time: recordTime(), Action: "checkpoint", Checkpoint: signed, PreviousHash: &before.Hash}
+	text, head, err := encodeRecords(append([]Record{first}, waiting...), before)
 	if err != nil {
 		return err
 	}

@@ -56,10 +56,7 @@ func EncodeHeads(heads []Head) ([]byte, error) { return json.Marshal(heads) }
 // DecodeHeads decodes the output of EncodeHeads, and returns at most maxHeads heads.
 func DecodeHeads(text []byte) (heads []Head, err error) {
 	err = json.Unmarshal(text, &heads)
-	if len(heads) > maxHeads {
-		heads = heads[:maxHeads]
-	}
-	return heads, err
+	return heads[:min(len(heads), maxHeads)], err
 }
 
 // CompareWithWitnesses compares the chain of a node with the heads from witnesses, which are keyed by witness name.

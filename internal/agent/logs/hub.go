@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+
+	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
 // Hub stores the most recent log lines and distributes new lines to its readers without blocking. If a reader
@@ -95,10 +97,7 @@ func (h *Hub) addLocked(line line) {
 			r.droppedLines++
 		}
 		r.pendingLines = append(r.pendingLines, line.text)
-		select {
-		case r.Wake <- struct{}{}:
-		default:
-		}
+		pace.WakeLoop(r.Wake)
 	}
 }
 

@@ -68,7 +68,7 @@ func (l *Lines) Write(b []byte) (int, error) {
 func (l *Lines) queueLocked(line []byte) {
 	l.queue = append(l.queue, line)
 	l.size += len(line)
-	l.wakeLocked()
+	pace.WakeLoop(l.wake)
 }
 
 // dropNoticeLocked returns a log line with the number of dropped lines, and resets the count.
@@ -78,13 +78,6 @@ func (l *Lines) dropNoticeLocked() []byte {
 		"count", l.droppedCount)
 	l.droppedCount = 0
 	return line.Bytes()
-}
-
-func (l *Lines) wakeLocked() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (l *Lines) writeLoop() {
@@ -128,7 +121,7 @@ func (l *Lines) takeLines() (lines []byte, over bool) {
 func (l *Lines) Close() {
 	l.mu.Lock()
 	l.isClosed = true
-	l.wakeLocked()
+	pace.WakeLoop(l.wake)
 	l.mu.Unlock()
 	select {
 	case <-l.doneCh:

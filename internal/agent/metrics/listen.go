@@ -3,33 +3,36 @@ package metrics
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"log"
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 )
 
-// discardLog is the error log of the HTTP server. It discards everything, because unauthenticated peers
-// control the messages.
-var discardLog = log.New(io.Discard, "", 0)
-
 // maxSocketPath is the maximum length of a Unix socket path on Linux.
 const maxSocketPath = 107
 
-func parseAddrPort(s string) (netip.AddrPort, error) {
+// ParseAddr parses unix:PATH or ADDRESS:PORT into arguments for Listen. It rejects wildcard addresses,
+// because the endpoint is unauthenticated and the operator must choose who can reach it.
+func ParseAddr(s string) (network, address string, err error) {
+	if path, ok := strings.CutPrefix(s, "unix:"); ok {
+		if !strings.HasPrefix(path, "/") || len(path) > maxSocketPath {
+			return "", "", fmt.Errorf("%q: want unix: and an absolute path of at most %d bytes", s, maxSocketPath)
+		}
+		return "unix", path, nil
+	}
 	addr, err := netip.ParseAddrPort(s)
 	switch {
 	case err != nil:
-		return netip.AddrPort{}, fmt.Errorf("%q: want ADDRESS:PORT, such as 127.0.0.1:7374, or unix:PATH", s)
+		return "", "", fmt.Errorf("%q: want ADDRESS:PORT, such as 127.0.0.1:7374, or unix:PATH", s)
 	case addr.Addr().IsUnspecified():
-		return netip.AddrPort{}, fmt.Errorf(
+		return "", "", fmt.Errorf(
 			"%q: everyone who reaches the port can read it; name one address, 127.0.0.1 for this host alone", s)
 	}
-	return addr, nil
+	return "tcp", addr.String(), nil
 }
 
 // Listen listens on an address from ParseAddr. It replaces a stale Unix socket that a killed agent has left.

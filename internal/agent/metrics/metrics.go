@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"log"
 	"maps"
 	"net/http"
 	"slices"
@@ -105,24 +106,8 @@ func NewServer(gather func() []Metric, unhealthyReason func() string) *http.Serv
 		ReadTimeout:       callTimeout,
 		WriteTimeout:      callTimeout,
 		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          discardLog,
+		ErrorLog:          log.New(io.Discard, "", 0), // unauthenticated peers control the messages
 	}
 	server.SetKeepAlivesEnabled(false) // an idle connection would occupy one of the few slots
 	return server
-}
-
-// ParseAddr parses unix:PATH or ADDRESS:PORT into arguments for Listen. It rejects wildcard addresses,
-// because the endpoint is unauthenticated and the operator must choose who can reach it.
-func ParseAddr(s string) (network, address string, err error) {
-	if path, ok := strings.CutPrefix(s, "unix:"); ok {
-		if !strings.HasPrefix(path, "/") || len(path) > maxSocketPath {
-			return "", "", fmt.Errorf("%q: want unix: and an absolute path of at most %d bytes", s, maxSocketPath)
-		}
-		return "unix", path, nil
-	}
-	at, err := parseAddrPort(s)
-	if err != nil {
-		return "", "", err
-	}
-	return "tcp", at.String(), nil
 }

@@ -150,7 +150,7 @@ func (r *Runner) runQuery(m *link.Query) error {
 // may be lost, and the query ends at its deadline.
 func (r *Runner) sendQueryAnswer(a handler.Answer) {
 	if l := r.link.Load(); l != nil {
-		_ = l.Offer(&link.Answer{QueryID: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
+		_ = l.Offer(new(link.Answer(a)))
 	}
 }
 

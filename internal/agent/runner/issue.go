@@ -43,19 +43,6 @@ type issuerService struct {
 	loggedAt map[string]time.Time // time of the latest logExpiredRenewal record per node
 }
 
-// newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
-func newIssuerService(
-	home homedir.Home, unlock homedir.Unlock, trust *pki.Trust,
-	invitations string, l func() *link.Link, logger *slog.Logger,
-) *issuerService {
-	i := &issuerService{
-		home: home, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
-		link: l, loggedAt: make(map[string]time.Time),
-	}
-	i.openIssuer()
-	return i
-}
-
 // openIssuer opens the issuing key, if the home has such a key and it is not open yet. It runs at startup and
 // at each reload. It only logs an error, because the host can be a member without the key.
 func (i *issuerService) openIssuer() {

@@ -18,11 +18,14 @@ type runJournal struct {
 	journal *secgossip.Journal
 }
 
-// openRunJournal opens the journal if it is not open yet.
-func (j *runJournal) openRunJournal(now time.Time) error {
+// openRunJournal opens the journal if it is not open yet. damage is the corruption that was found in the file.
+func (j *runJournal) openRunJournal(now time.Time) (damage, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.openLocked(now)
+	if err := j.openLocked(now); err != nil {
+		return nil, err
+	}
+	return j.journal.Damaged(), nil
 }
 
 func (j *runJournal) openLocked(now time.Time) error {
@@ -34,16 +37,6 @@ func (j *runJournal) openLocked(now time.Time) error {
 		j.journal = journal
 	}
 	return err
-}
-
-// damage returns the corruption that was found when the file was opened, or nil.
-func (j *runJournal) damage() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.journal == nil {
-		return nil
-	}
-	return j.journal.Damaged()
 }
 
 // completeSince returns the time since which the journal contains every run. It returns the current time if

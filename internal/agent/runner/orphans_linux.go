@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 // In a container, the agent is usually process 1 and therefore the parent of all orphans. An orphan that has
@@ -21,15 +23,8 @@ const orphansPause = 30 * time.Second
 // reapOrphans reaps the zombie children of this process until ctx ends. It only reaps a zombie that two
 // consecutive scans have found, so that it does not take the exit status of a process that the agent started.
 func reapOrphans(ctx context.Context, pause time.Duration) {
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
 	var before map[endedChild]bool
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for retry.Sleep(ctx, pause) {
 		ended := endedChildren()
 		for child := range ended {
 			if before[child] {

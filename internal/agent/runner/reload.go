@@ -163,16 +163,14 @@ func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadR
 
 // logChanges logs the changed handlers and settings.
 func (r ReloadResult) logChanges(logger *slog.Logger) {
-	for _, change := range []struct {
-		what  string
-		names []string
-	}{{
-		"handler added", r.Handlers.Added,
-	}, {"handler removed", r.Handlers.Removed}, {"handler changed", r.Handlers.Changed}} {
-		for _, name := range change.names {
-			logger.Info(change.what, "handler", name)
+	logEach := func(message string, names []string) {
+		for _, name := range names {
+			logger.Info(message, "handler", name)
 		}
 	}
+	logEach("handler added", r.Handlers.Added)
+	logEach("handler removed", r.Handlers.Removed)
+	logEach("handler changed", r.Handlers.Changed)
 	if len(r.Settings) > 0 {
 		logger.Info("settings changed", "settings", strings.Join(r.Settings, " "))
 	}

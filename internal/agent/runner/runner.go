@@ -91,8 +91,11 @@ func New(home homedir.Home, settings settings.Settings, user Account, log io.Wri
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	r.client = homeClient{home: home, trust: public.Trust, logger: r.logger}
-	r.issuer = newIssuerService(home, settings.Unlock, public.Trust,
-		filepath.Join(r.stateDir.Runner(), "invitations"), r.link.Load, r.logger)
+	r.issuer = &issuerService{
+		home: home, unlock: settings.Unlock, trust: public.Trust, link: r.link.Load, logger: r.logger,
+		invitations: filepath.Join(r.stateDir.Runner(), "invitations"), loggedAt: make(map[string]time.Time),
+	}
+	r.issuer.openIssuer()
 	r.journal.path, r.journal.cluster = filepath.Join(r.stateDir.Runner(), "runs.journal"), public.Trust.Cluster()
 	r.progress = progress{
 		link: r.link.Load, unstartedInBatch: make(map[uint64]int),
@@ -140,9 +143,9 @@ func (r *Runner) oldestAcceptedEventTime() time.Time {
 // beginRuns opens the run journal and repeats the interrupted runs. It is called once, after the rest of the
 // agent has started.
 func (r *Runner) beginRuns() {
-	if err := r.journal.openRunJournal(time.Now()); err != nil {
+	if damaged, err := r.journal.openRunJournal(time.Now()); err != nil {
 		r.logger.Error("cannot open the journal of runs: no handler runs until that succeeds", "error", err)
-	} else if damaged := r.journal.damage(); damaged != nil {
+	} else if damaged != nil {
 		r.logger.Warn("the journal of runs is damaged and was renamed to .bad: no handler runs for events from before this start", "error", damaged)
 	}
 	if err := r.handlers.Repeat(); err != nil {

@@ -180,7 +180,8 @@ func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 		r, err := newRunner(newHome(t), io.Discard, fmt.Sprint("replay=", asked))
 		check(t, err)
 		j := newEventVerifier(c.trust, "web-1", r.oldestAcceptedEventTime, begunToday)
-		check(t, r.journal.openRunJournal(today))
+		_, err = r.journal.openRunJournal(today)
+		check(t, err)
 		_, err = j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, today.Add(-4*time.Minute)), nil, nil)
 		if (err == nil) != asked {
 			t.Errorf("asked for old events: %t; got %v", asked, err)

@@ -21,26 +21,17 @@ const maxFileSize = 1 << 20
 
 // ReadTrusted reads a secgossip or Serf settings file. It fails if other users could change the file, because
 // the settings decide which programs run. See homedir.OpenTrusted.
-func ReadTrusted(path string) ([]byte, error) {
-	file, err := homedir.OpenTrusted(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	return readText(file)
-}
+func ReadTrusted(path string) ([]byte, error) { return readText(path, homedir.OpenTrusted) }
 
 // ReadUnchecked is like ReadTrusted, but does not check permissions. An agent must not run with the result.
-func ReadUnchecked(path string) ([]byte, error) {
-	file, err := os.Open(path)
+func ReadUnchecked(path string) ([]byte, error) { return readText(path, os.Open) }
+
+func readText(path string, open func(string) (*os.File, error)) ([]byte, error) {
+	file, err := open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	return readText(file)
-}
-
-func readText(file *os.File) ([]byte, error) {
 	content, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	if err == nil && len(content) > maxFileSize {
 		err = fmt.Errorf("%s: larger than %d bytes", file.Name(), maxFileSize)
