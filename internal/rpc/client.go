@@ -39,9 +39,10 @@ type Client struct {
 	// error, the call fails with that error. Set it before the first call.
 	CheckResponse func(*http.Request, *http.Response) error
 
-	startCall   connect.ClientFunc
-	transport   switchingTransport
-	connections connectionSet
+	startCall    connect.ClientFunc
+	transport    atomic.Pointer[transport] // replaced by Reconnect
+	newTransport func(dialFunc) transport
+	connections  connectionSet
 }
 
 // transport is the part of http.Transport that Client needs. seriesTransport implements it too.
@@ -52,33 +53,30 @@ type transport interface {
 
 // switchingTransport sends requests through the current transport, which Client.Reconnect replaces. It also
 // calls the client's Renew and CheckResponse hooks.
-type switchingTransport struct {
-	*atomic.Pointer[transport]
-	newTransport func() transport
-	client       *Client
-}
+type switchingTransport struct{ *Client }
 
 func (t switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if t.client.connections.isClosed() {
+	if t.connections.isClosed() {
 		return nil, ErrClosed
 	}
-	response, err := (*t.Load()).RoundTrip(r)
-	if err != nil && t.client.connections.isClosed() {
+	response, err := (*t.transport.Load()).RoundTrip(r)
+	if err != nil && t.connections.isClosed() {
 		return nil, ErrClosed
 	}
-	if err == nil && t.client.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
-		t.client.Renew()
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && t.client.CheckResponse != nil {
-		if err := t.client.CheckResponse(r, response); err != nil {
+	if t.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
+		t.Renew()
+	}
+	if t.CheckResponse != nil {
+		if err := t.CheckResponse(r, response); err != nil {
 			response.Body.Close()
 			return nil, err
 		}
 	}
-	if err == nil {
-		response.Body = responseBody{response.Body, r.Context(), &t.client.connections}
-	}
-	return response, err
+	response.Body = responseBody{response.Body, r.Context(), &t.connections}
+	return response, nil
 }
 
 // ErrConnectionLost is returned if the connection breaks while the agent sends a response.
@@ -116,13 +114,10 @@ func NewClient(config *tls.Config, addr string, token func() string) *Client {
 
 // newClient returns a client for url. It calls next to create a transport, initially and at each Reconnect.
 func newClient(url string, next func(dialFunc) transport, with ...connect.ClientInterceptor) *Client {
-	c := &Client{connections: connectionSet{openConns: make(map[*connection]struct{})}}
-	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport {
-		return next(c.connections.dialAgent)
-	}, c}
+	c := &Client{newTransport: next, connections: connectionSet{openConns: make(map[*connection]struct{})}}
 	c.Reconnect()
 	calls := connecthttp.NewTransport(
-		&http.Client{Transport: c.transport, CheckRedirect: rejectRedirect},
+		&http.Client{Transport: switchingTransport{c}, CheckRedirect: rejectRedirect},
 		url,
 		codecs(),
 		connecthttp.WithReadMaxBytes(maxResponse),
@@ -157,15 +152,14 @@ func newTransport(config *tls.Config, dial dialFunc) *http.Transport {
 // renewal, because an agent rejects calls on a connection whose certificate has expired. The old connection
 // is closed after the idle timeout.
 func (c *Client) Reconnect() {
-	next := c.transport.newTransport()
-	c.transport.Store(&next)
+	c.transport.Store(new(c.newTransport(c.connections.dialAgent)))
 }
 
 // shortenPingTimeouts makes the client detect an unresponsive agent sooner. c must come from NewClient.
 func (c *Client) shortenPingTimeouts() {
-	newTransport := c.transport.newTransport
-	c.transport.newTransport = func() transport {
-		t := newTransport().(*seriesTransport)
+	newTransport := c.newTransport
+	c.newTransport = func(dial dialFunc) transport {
+		t := newTransport(dial).(*seriesTransport)
 		t.HTTP2.SendPingTimeout, t.HTTP2.PingTimeout = quickPingDelay, quickPingTimeout
 		return t
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/errno"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 // An agent that has no free connection slot closes new connections without a reply. An HTTP/2 server sends
@@ -44,13 +45,8 @@ func (d dialer) DialTLS(ctx context.Context, network, address string) (net.Conn,
 		if err == nil {
 			return conn, nil
 		}
-		if !isClosedWithoutReply(err) {
+		if !isClosedWithoutReply(err) || !retry.Sleep(ctx, pause/2+rand.N(pause)) {
 			return nil, dialError(address, err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, dialError(address, err)
-		case <-time.After(pause/2 + rand.N(pause)):
 		}
 	}
 }

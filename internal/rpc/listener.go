@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/tls"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -171,10 +173,8 @@ func (l *Listener) awaitConnectionSlot(ctx context.Context, client clientKey) bo
 	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
 	for !l.clients.ActivateConnection(client) {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, quotaPollInterval) {
 			return false
-		case <-time.After(quotaPollInterval):
 		}
 	}
 	return true
@@ -211,10 +211,8 @@ func (l refusalListener) Accept() (net.Conn, error) { return l.nextConnection(l.
 func (l refusalListener) Close() error              { return nil }
 
 func (l *Listener) refuseOverLimit(w http.ResponseWriter, r *http.Request) {
-	why := l.clients.RefusalReason(clientKeyOfRequest(r))
-	if why == "" {
-		why = "this agent had no room for another connection: try again"
-	}
+	why := cmp.Or(l.clients.RefusalReason(clientKeyOfRequest(r)),
+		"this agent had no room for another connection: try again")
 	w.Header().Set("Connection", "close")
 	Refuse(w, r, rpcauth.ResourceExhausted, why)
 }

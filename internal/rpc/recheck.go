@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -42,18 +43,12 @@ func recheckCallers() connect.ServerInterceptor {
 // watchCaller calls cancel and returns the refusal as soon as the caller is invalid. It returns nil if ctx ends first.
 func watchCaller(ctx context.Context, cancel context.CancelFunc, caller *rpcauth.Principal) error {
 	defer cancel()
-	ticker := time.NewTicker(recheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for retry.Sleep(ctx, recheckInterval) {
 		if err := checkCaller(caller); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // checkCaller returns the same refusal as the gate if the caller is not valid any more.

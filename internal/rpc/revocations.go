@@ -1,6 +1,9 @@
 package rpc
 
-import "net/http"
+import (
+	"cmp"
+	"net/http"
+)
 
 // RevocationsHeader is an HTTP header in the agent's responses. Its value changes whenever the agent's
 // revocations change. Clients then fetch the revocations, so that they do not call an evicted agent.
@@ -25,15 +28,10 @@ type revocationsWriter struct {
 }
 
 func (w *revocationsWriter) setHeaderOnce() {
-	if w.state == nil {
-		return
+	if w.state != nil {
+		w.Header().Set(RevocationsHeader, cmp.Or(w.state(), NoRevocations))
+		w.state = nil
 	}
-	value := w.state()
-	if value == "" {
-		value = NoRevocations
-	}
-	w.Header().Set(RevocationsHeader, value)
-	w.state = nil
 }
 
 func (w *revocationsWriter) WriteHeader(status int) {

@@ -12,14 +12,18 @@ package rpc
 
 import (
 	"context"
+	"crypto/ed25519"
 	"log/slog"
 	"net/http"
 	"runtime/debug"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Handler returns an HTTP handler that serves service over the Connect, gRPC and gRPC-Web protocols. Each call passes
@@ -62,4 +66,38 @@ func recoverPanics(logger *slog.Logger) connect.ServerInterceptor {
 			return next(ctx, spec, stream)
 		}
 	}
+}
+
+// codecs returns the option that installs the protobuf codec and a strict JSON codec.
+//
+// Connect's default JSON codec ignores unknown fields, so the misspelled {"dryrun": true} would really rotate
+// the keys. This codec rejects unknown fields. It writes the field names of agent.proto and includes zero
+// values, so that scripts find every field.
+func codecs() connecthttp.Option {
+	json := connectproto.NewJSONCodec()
+	json.UnmarshalOptions.DiscardUnknown = false
+	json.MarshalOptions.UseProtoNames = true
+	json.MarshalOptions.EmitDefaultValues = true
+	return connecthttp.WithCodecs(connectproto.NewBinaryCodec(), json)
+}
+
+// Refuse writes an error in the caller's protocol, so that streaming and gRPC clients also receive the
+// message. Use it as rpcauth.GateConfig.Refuse.
+func Refuse(w http.ResponseWriter, r *http.Request, verdict rpcauth.Verdict, message string) {
+	var code connect.Code
+	if err := code.UnmarshalText([]byte(verdict)); err != nil {
+		code = connect.CodeUnauthenticated // unknown verdict; reveal as little as possible
+	}
+	if code == connect.CodeUnauthenticated {
+		w.Header().Set("WWW-Authenticate", "Bearer") // RFC 9110, section 15.5.2
+	}
+	// Write fails only if the caller has disconnected.
+	_ = connecthttp.NewErrorWriter().Write(w, r, connect.NewError(code, message))
+}
+
+// BuildTables builds the lookup tables that libraries would otherwise build during the first TLS call. That
+// takes about 2 ms. Call it in a goroutine at startup, so that another processor does the work.
+func BuildTables() {
+	ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) // the key is discarded
+	secgossipv1.File_secgossip_v1_agent_proto.Services().Get(0).Methods()
 }

@@ -14,3 +14,9 @@ import (
 func dialSocket(context.Context, dialFunc, string) (net.Conn, error) {
 	return nil, fmt.Errorf("the socket of an agent is used only on Linux: %w", fs.ErrNotExist)
 }
+
+// peerUID returns unknownUser, because the peer's user is not available on this platform.
+func peerUID(net.Conn) int { return unknownUser }
+
+// findOverflowUID returns unknownUser, because this platform has no user namespaces.
+func findOverflowUID(func(string) ([]byte, error)) int { return unknownUser }
