@@ -56,20 +56,10 @@ func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan st
 }
 
 // runAsChild runs an action as a child of this process, until ctx ends.
-func (a Action) runAsChild(ctx context.Context) (outcome Outcome, output []byte) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		// Lock the thread, because the kernel sends Pdeathsig when the parent thread ends.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		outcome, output = a.runShellCommand(ctx)
-	}()
-	<-done
-	return outcome, output
-}
-
-func (a Action) runShellCommand(ctx context.Context) (Outcome, []byte) {
+func (a Action) runAsChild(ctx context.Context) (Outcome, []byte) {
+	// Lock the thread, because the kernel sends Pdeathsig when the parent thread ends.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	if err := setCloseOnExec(); err != nil {
 		return NotCompleted("not run: " + err.Error()), nil
 	}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 // An agent under systemd passes the restrictions of its unit on to its children. With the shipped unit, an action could
@@ -115,14 +117,8 @@ func (a Action) runAsService(
 	go func() {
 		select {
 		case <-ctx.Done():
-			return
 		case <-stopping:
-		}
-		over := time.NewTimer(stopGraceTime)
-		defer over.Stop()
-		select {
-		case <-ctx.Done():
-		case <-over.C:
+			retry.Sleep(ctx, stopGraceTime)
 			leave()
 		}
 	}()
