@@ -40,8 +40,8 @@ func (n Neighbours) service() string { return "_secgossip-" + n.Name + "._udp" }
 // discardLogger returns a logger that drops the messages of package mdns, which any host on the network can trigger.
 func discardLogger() *log.Logger { return log.New(io.Discard, "", 0) }
 
-// Announce answers mDNS queries with the node's name, addresses and port, until the result is closed.
-func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (io.Closer, error) {
+// Announce answers mDNS queries with the node's name, addresses and port, until stop is called.
+func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (stop func() error, err error) {
 	var ips []net.IP
 	for _, a := range addrs {
 		ips = append(ips, a.AsSlice())
@@ -54,12 +54,8 @@ func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (io.C
 	if err != nil {
 		return nil, fmt.Errorf("mdns: %w", err)
 	}
-	return closer(server.Shutdown), nil
+	return server.Shutdown, nil
 }
-
-type closer func() error
-
-func (c closer) Close() error { return c() }
 
 // queryTimeout is how long Query waits for mDNS responses.
 const queryTimeout = 2 * time.Second

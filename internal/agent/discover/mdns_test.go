@@ -19,11 +19,11 @@ func TestNeighboursFindEachOther(t *testing.T) {
 		t.Skipf("no loopback named lo: %v", err)
 	}
 	ours, others := Neighbours{Name: "demo", Iface: lo}, Neighbours{Name: "other", Iface: lo}
-	said, err := ours.Announce("web-1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, 7946)
+	stop, err := ours.Announce("web-1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, 7946)
 	if err != nil {
 		t.Skipf("multicast DNS cannot be spoken here: %v", err)
 	}
-	defer said.Close()
+	defer stop()
 	deadline := time.Now().Add(30 * time.Second)
 	for {
 		found, err := ours.Query(t.Context())

@@ -78,7 +78,7 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 			t.Error(err)
 		}
 		if how != "closed" {
-			if err := a.Leave(); err != nil {
+			if err := a.node.Leave(); err != nil {
 				t.Error(err)
 			}
 		}

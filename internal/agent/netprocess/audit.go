@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -30,7 +31,7 @@ const (
 // auditor writes the audit log, which records each change and each refused request with the responsible client.
 type auditor struct {
 	dir string
-	log *audit.Log // nil if there is no audit log
+	log *audit.Log
 
 	mu            sync.Mutex
 	hasNewRecords bool                   // the log has grown since its head was last announced
@@ -52,7 +53,6 @@ type recordCount struct {
 // openAudit opens the audit log for appending. If the log cannot be written, the agent keeps running and
 // reports a problem.
 func (p *process) openAudit() {
-	signing := p.identity.Identity.Signing
 	p.audits = &auditor{
 		dir: p.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time),
 	}
@@ -65,7 +65,7 @@ func (p *process) openAudit() {
 	}
 	log, err := audit.Open(audit.Config{
 		Dir:        p.audits.dir,
-		SigningKey: signing,
+		SigningKey: p.identity.Identity.Signing,
 		Cluster:    p.identity.Trust.Cluster(),
 		OnWrite:    noted,
 	})
@@ -76,18 +76,12 @@ func (p *process) openAudit() {
 }
 
 func (a *auditor) close() error {
-	if a.log == nil {
-		return nil
-	}
 	a.flushCounts()
 	a.addRecord(audit.Record{Action: "stop"})
 	return a.log.Close()
 }
 
 func (a *auditor) addRecord(r audit.Record) {
-	if a.log == nil {
-		return
-	}
 	a.mu.Lock()
 	a.hasNewRecords = true
 	a.mu.Unlock()
@@ -127,9 +121,6 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 // auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the
 // size of the batch and id belongs to the first event.
 func (a *auditor) auditEventOrQuery(action string, client caller, name string, id [16]byte, count int, origin string) {
-	if a.log == nil {
-		return
-	}
 	a.mu.Lock()
 	if len(a.counts) == 0 {
 		time.AfterFunc(time.Second, a.flushCounts)
@@ -180,7 +171,7 @@ func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	if a.log == nil || now.Sub(a.lastWitnessed[node]) < minWitnessInterval {
+	if now.Sub(a.lastWitnessed[node]) < minWitnessInterval {
 		return
 	}
 	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
@@ -191,29 +182,15 @@ func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) 
 
 // announceHeadLoop periodically sends the head of the audit log to other members, until ctx is cancelled.
 func (a *auditor) announceHeadLoop(ctx context.Context, node *secgossip.Node) {
-	ticker := time.NewTicker(announceHeadInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for retry.Sleep(ctx, announceHeadInterval) {
 		a.mu.Lock()
 		hasNewRecords := a.hasNewRecords
 		a.hasNewRecords = false
 		a.mu.Unlock()
-		if head := a.auditHead(); hasNewRecords && head.Number > 0 {
+		if head := a.log.Head(); hasNewRecords && head.Number > 0 {
 			node.ShowAudit(head.Number, head.Hash)
 		}
 	}
-}
-
-func (a *auditor) auditHead() audit.Head {
-	if a.log == nil {
-		return audit.Head{}
-	}
-	return a.log.Head()
 }
 
 // witnessedHeads returns the encoded audit log heads that this node has stored for the named node.

@@ -109,8 +109,8 @@ func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 	}
 	restore()
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
-		if isNamed() || a.audits.auditHead().Number < 4 {
-			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), problemTexts(a.problems.listActive()))
+		if isNamed() || a.audits.log.Head().Number < 4 {
+			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.log.Head(), problemTexts(a.problems.listActive()))
 		}
 		return nil
 	}))

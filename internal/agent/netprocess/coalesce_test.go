@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/secgossip"
@@ -241,13 +242,16 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		ours, theirs := net.Pipe()
 		go io.Copy(io.Discard, theirs)
 		l := link.New(ours, link.Network)
-		o := &observer{audits: new(auditor), runner: newRunnerClient(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
+		log, err := audit.Open(audit.Config{Dir: t.TempDir()})
+		check(t, err)
+		audits := &auditor{log: log, counts: make(map[caller]recordCount)}
+		o := &observer{audits: audits, runner: newRunnerClient(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler)}
 		o.runner.trust.trust = public.Trust
 		o.startCoalescing()
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { o.events.deliverBatches(ctx) })
-		s, _ := o.hub.Subscribe(nil)
+		s, _ := o.hub.Subscribe(nil, false)
 		told := func() (names []string) {
 			synctest.Wait()
 			records, _ := s.Take()

@@ -23,9 +23,9 @@ const (
 	backgroundExchangeTimeout = 30 * time.Second
 )
 
-// syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
+// SyncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
 // list and the names of the keepers that did not answer.
-func (p *process) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
+func (p *process) SyncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
 	return p.syncEnrollmentsWithin(ctx, exchangeTimeout)
 }
 
@@ -56,7 +56,7 @@ func (p *process) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
 	return own, nil
 }
 
-// syncEnrollmentsLoop periodically calls syncEnrollments on a keeper, until the agent stops.
+// syncEnrollmentsLoop periodically calls SyncEnrollments on a keeper, until the agent stops.
 func (p *process) syncEnrollmentsLoop() {
 	for pause := firstExchangeDelay; retry.Sleep(p.ctx, pause); pause = exchangeInterval {
 		if !p.mayHaveIssuer() {

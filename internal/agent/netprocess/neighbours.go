@@ -2,7 +2,6 @@ package netprocess
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -23,8 +22,8 @@ const (
 // mdnsDiscovery announces this node and finds other nodes on the local network by multicast DNS.
 type mdnsDiscovery struct {
 	*process
-	announcement   io.Closer // nil while this node is not announced
-	announcedAddrs string    // node and interface addresses at the last announcement
+	stopServer     func() error // ends the announcement; nil while this node is not announced
+	announcedAddrs string       // node and interface addresses at the last announcement
 
 	announceReminder, queryReminder, joinReminder retry.Reminder
 }
@@ -73,22 +72,22 @@ func (d *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 		return err
 	}
 	as := fmt.Sprint(addrs, index, localAddrs)
-	if d.announcement != nil && d.announcedAddrs == as {
+	if d.stopServer != nil && d.announcedAddrs == as {
 		return nil
 	}
 	d.stopAnnouncement()
-	announced, err := neighbours.Announce(d.node.Name(), addrs, d.node.Port())
+	stop, err := neighbours.Announce(d.node.Name(), addrs, d.node.Port())
 	if err == nil {
-		d.announcement, d.announcedAddrs = announced, as
+		d.stopServer, d.announcedAddrs = stop, as
 	}
 	return err
 }
 
 // stopAnnouncement stops the mDNS announcement.
 func (d *mdnsDiscovery) stopAnnouncement() {
-	if d.announcement != nil {
-		d.announcement.Close()
-		d.announcement = nil
+	if d.stopServer != nil {
+		_ = d.stopServer() // a new announcement opens new sockets
+		d.stopServer = nil
 	}
 }
 

@@ -178,12 +178,12 @@ func (c *controller) awaitStop(p *process, log io.Writer) (leave func() error, e
 		case err = <-joined:
 		case stop := <-c.stops:
 			if stop != nil && stop.Leave {
-				leave = p.LeaveToReturn
+				leave = p.node.LeaveToReturn
 			}
 			return leave, nil
-		case <-p.LeaveRequested():
+		case <-p.leaveRequested:
 			fmt.Fprintln(log, "==> Asked to leave the cluster...")
-			return p.Leave, nil
+			return p.node.Leave, nil
 		}
 	}
 	return nil, err

@@ -19,18 +19,15 @@ import (
 
 // observer forwards the events of the gossip node to the runner and to client streams.
 type observer struct {
-	runner    *runnerClient
-	hub       *service.Hub
-	logger    *slog.Logger
-	nowFunc   func() time.Time
-	audits    *auditor
-	rootState func([]byte) ([]byte, error) // answers rpcauth.RootQuery
-	// answers a built-in query in the background
-	answerBuiltin func(q secgossip.Query, answer func(question []byte) ([]byte, error))
-	// if nil, member events are delivered immediately
+	runner  *runnerClient
+	hub     *service.Hub
+	logger  *slog.Logger
+	audits  *auditor
 	members *memberCoalescer
-	// if nil, user events are delivered immediately
-	events *eventCoalescer
+	events  *eventCoalescer
+
+	// answerBuiltin answers a built-in query in the background. It returns false for all other queries.
+	answerBuiltin func(secgossip.Query) bool
 
 	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
 
@@ -60,10 +57,6 @@ func (o *observer) MemberEvent(kind string, m secgossip.Member) {
 	if kind == string(handler.KindMemberEvict) || kind == string(handler.KindMemberQuarantine) {
 		o.audits.addRecord(audit.Record{Action: kind, Name: m.Name})
 	}
-	if o.members == nil {
-		o.deliverMemberEvent(kind, []secgossip.Member{m})
-		return
-	}
 	o.members.addMemberEvent(kind, m)
 }
 
@@ -73,7 +66,7 @@ func (o *observer) deliverMemberEvent(kind string, members []secgossip.Member) {
 		markGoneMembers(members, node.Member)
 	}
 	o.logDeliveryError(o.runner.sendMembers(kind, members))
-	o.hub.PublishMemberEvent(o.nowFunc(), kind, members)
+	o.hub.PublishMemberEvent(time.Now(), kind, members)
 }
 
 // markGoneMembers corrects the state of the members that have left for good. The node may report a leave just before it
@@ -96,7 +89,7 @@ func (o *observer) EpochEvent(e secgossip.EpochEvent) {
 		Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number), Detail: e.Reason,
 	})
 	o.logDeliveryError(o.runner.sendEpoch(e))
-	o.hub.PublishEpochEvent(o.nowFunc(), e)
+	o.hub.PublishEpochEvent(time.Now(), e)
 }
 
 // UserEvent implements secgossip.Observer.
@@ -112,11 +105,11 @@ func (o *observer) UserEvent(e secgossip.Event) {
 	o.audits.auditEventOrQuery("event", by, e.Name, e.ID, len(all), e.Origin)
 	last := all[len(all)-1]
 	o.runner.latestEvents.note(last.Name, last.LTime, last.Payload)
-	if o.events != nil && o.events.canCoalesce(e, o.nowFunc()) {
+	if o.events.canCoalesce(e, time.Now()) {
 		o.events.addUserEvent(e)
 		return
 	}
-	if o.events != nil && o.events.mustFlushBefore(e, o.nowFunc()) {
+	if o.events.mustFlushBefore(e, time.Now()) {
 		o.events.flush()
 	}
 	o.deliverUserEvent(e)
@@ -126,36 +119,47 @@ func (o *observer) UserEvent(e secgossip.Event) {
 func (o *observer) deliverUserEvent(e secgossip.Event) {
 	o.logDeliveryError(o.runner.sendEvent(e, false))
 	for _, event := range e.Each() {
-		o.hub.PublishUserEvent(o.nowFunc(), event)
+		o.hub.PublishUserEvent(time.Now(), event)
 	}
 }
 
 // Query implements secgossip.Observer. The agent answers built-in queries itself, and forwards other queries
 // to handlers and streams, which answer asynchronously.
 func (o *observer) Query(q secgossip.Query) {
-	switch q.Name {
-	case rpcauth.OutcomeQuery:
-		o.answerBuiltin(q, func([]byte) ([]byte, error) { return o.runner.answerOutcomeQuery(q) })
-		return
-	case rpcauth.WitnessQuery:
-		o.answerBuiltin(q, o.audits.witnessedHeads)
-		return
-	case rpcauth.RootQuery:
-		o.answerBuiltin(q, o.rootState)
-		return
-	case rpcauth.ValueQuery:
-		o.answerBuiltin(q, func([]byte) ([]byte, error) { return o.runner.answerValueQuery(q) })
-		return
-	case rpcauth.RunsQuery:
-		o.answerBuiltin(q, func(question []byte) ([]byte, error) { return service.AnswerRunsQuery(o.runner, question) })
+	if o.answerBuiltin(q) {
 		return
 	}
 	by := caller{q.Principal, hex.EncodeToString(q.TokenID[:])}
 	o.audits.auditEventOrQuery("query", by, q.Name, q.ID, 1, q.Origin)
 	o.logger.Info(rpc.LogQuery, "query", q.Name, "event_id",
 		hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
-	o.hub.PublishQuery(o.nowFunc(), q)
+	o.hub.PublishQuery(time.Now(), q)
 	o.logDeliveryError(o.runner.sendQuery(q))
+}
+
+// answerBuiltinQuery answers a built-in query in the background. It returns false for all other queries.
+func (p *process) answerBuiltinQuery(q secgossip.Query) bool {
+	var answer func(question []byte) ([]byte, error)
+	switch q.Name {
+	case rpcauth.OutcomeQuery:
+		answer = func([]byte) ([]byte, error) { return p.runner.answerOutcomeQuery(q) }
+	case rpcauth.WitnessQuery:
+		answer = p.audits.witnessedHeads
+	case rpcauth.RootQuery:
+		answer = p.answerRootQuery
+	case rpcauth.ValueQuery:
+		answer = func([]byte) ([]byte, error) { return p.runner.answerValueQuery(q) }
+	case rpcauth.RunsQuery:
+		answer = func(question []byte) ([]byte, error) { return service.AnswerRunsQuery(p.runner, question) }
+	default:
+		return false
+	}
+	p.runInBackground(func() {
+		if p.awaitAnswerDue(q) {
+			p.runner.answers.Load().AnswerBuiltin(q, answer)
+		}
+	})
+	return true
 }
 
 // logDeliveryError logs a failure to send an event to the runner. It ignores a closed link, because this

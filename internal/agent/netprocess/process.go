@@ -79,15 +79,6 @@ func (p *process) runInBackground(f func()) bool {
 	return true
 }
 
-// LeaveRequested returns a channel that is closed when a client asks the agent to leave the cluster.
-func (p *process) LeaveRequested() <-chan struct{} { return p.leaveRequested }
-
-// Leave leaves the cluster permanently. The caller must call Close afterwards.
-func (p *process) Leave() error { return p.node.Leave() }
-
-// LeaveToReturn is like Leave, but the other members expect the agent to come back, as after a reboot.
-func (p *process) LeaveToReturn() error { return p.node.LeaveToReturn() }
-
 // Close delivers the events that wait for coalescing, stops all servers and goroutines, waits for them, and
 // erases the secrets.
 func (p *process) Close() error {

@@ -36,13 +36,13 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	if _, err := a.reconfigure(half); err == nil || errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v, want the credential refused", err)
 	}
-	if len(a.tags.currentTags()) != 0 {
-		t.Errorf("tags are %v already", a.tags.currentTags())
+	if len(a.node.Tags()) != 0 {
+		t.Errorf("tags are %v already", a.node.Tags())
 	}
 	half.Credential = files.Credential
 	changed, err := a.reconfigure(half)
-	if err != nil || strings.Join(changed, " ") != "log-level tag" || a.tags.currentTags()["role"] != "web" {
-		t.Errorf("got %v, %v; tags %v", changed, err, a.tags.currentTags())
+	if err != nil || strings.Join(changed, " ") != "log-level tag" || a.node.Tags()["role"] != "web" {
+		t.Errorf("got %v, %v; tags %v", changed, err, a.node.Tags())
 	}
 }
 

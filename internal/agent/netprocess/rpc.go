@@ -1,7 +1,6 @@
 package netprocess
 
 import (
-	"context"
 	"crypto/tls"
 	"log/slog"
 	"net"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/internal/host/sockets"
-	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -61,9 +59,8 @@ func (p *process) startService(events *service.Hub) {
 	p.dispatcher.setHandler(rpc.WithRevocationsHeader(handler, p.node.RevocationState))
 }
 
-// These methods and Audit implement service.Process.
+// These methods, Audit and SyncEnrollments implement service.Process.
 
-func (p *process) Tags() map[string]string      { return p.tags.currentTags() }
 func (p *process) Providers() map[string]string { return p.providerStatus() }
 func (p *process) Counters() map[string]uint64  { return p.rpc.Counters() }
 func (p *process) CoalescedCount() uint64       { return p.observer.coalescedEvents.Load() }
@@ -72,10 +69,6 @@ func (p *process) Background(f func()) bool     { return p.runInBackground(f) }
 
 func (p *process) SetTags(set map[string]string, deleted []string) (map[string]string, error) {
 	return p.tags.update(p.node, set, deleted)
-}
-
-func (p *process) ListEnrollments(ctx context.Context) (enrollments.List, []string, error) {
-	return p.syncEnrollments(ctx)
 }
 
 // logCallDecision logs an authorization decision and passes it to the audit log, which omits some allowed calls (see

@@ -3,7 +3,6 @@ package netprocess
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -54,7 +53,7 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 		}
 		return nil
 	}
-	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
+	if err := r.trust.sendChanges(r.link, revocationCheckInterval); err != nil {
 		return err
 	}
 	signed := &link.SignedEvent{
@@ -80,7 +79,7 @@ func (r *runnerClient) noteMissed(e secgossip.Event) bool {
 // sendQuery sends a client's query, preceded by the trust data that the runner needs to verify it. It drops the
 // query if the runner is too slow.
 func (r *runnerClient) sendQuery(q secgossip.Query) error {
-	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
+	if err := r.trust.sendChanges(r.link, revocationCheckInterval); err != nil {
 		return err
 	}
 	err := r.link.Offer(&link.Query{

@@ -35,7 +35,7 @@ func (r *runnerClient) setRevocationSource(revocations func() [][]byte) {
 }
 
 // sendTrust sends the runner all issuers, trust lists and revocations that it lacks.
-func (r *runnerClient) sendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
+func (r *runnerClient) sendTrust() error { return r.trust.sendChanges(r.link, 0) }
 
 // applyRevocations sends the trust lists and the signed revocations, and waits until the runner applies them. If the
 // runner has confirmed them before, it returns at once.
@@ -63,16 +63,16 @@ const revocationCheckInterval = time.Second
 
 // sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it checked them
 // less than pause ago.
-func (s *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
+func (s *trustSender) sendChanges(l *link.Link, pause time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.sendIssuersLocked(l); err != nil {
 		return err
 	}
-	if s.revocations == nil || now.Sub(s.checkedAt) < pause {
+	if s.revocations == nil || time.Since(s.checkedAt) < pause {
 		return nil
 	}
-	s.checkedAt = now
+	s.checkedAt = time.Now()
 	return s.sendRevocationsLocked(l, s.revocations())
 }
 

@@ -57,7 +57,7 @@ func startProcess(
 		stateDir:       cmp.Or(options.stateDir, home.DefaultStateDir()),
 		options:        options,
 		runner:         runner,
-		tags:           newTags(settings.Tags, runner),
+		tags:           &tags{runner: runner, settings: settings.Tags},
 		renewNow:       make(chan struct{}, 1),
 		logs:           logs.NewHub(),
 		valuesChanged:  make(chan struct{}, 1),
@@ -81,7 +81,7 @@ func startProcess(
 
 // startParts starts the parts of the process, each after the parts that it uses.
 func (p *process) startParts(home homedir.Home) error {
-	if err := p.loadHome(home, p.options); err != nil {
+	if err := p.loadHome(home); err != nil {
 		return err
 	}
 	if p.identity.Keyring.Recovered() {
@@ -98,7 +98,7 @@ func (p *process) startParts(home homedir.Home) error {
 	if err := p.serveRPC(); err != nil {
 		return err
 	}
-	p.startObserver(events, answers)
+	p.startObserver(events)
 	if err := p.startNode(); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (p *process) startParts(home homedir.Home) error {
 	p.runner.setAcknowledger(p.node.Acknowledge)
 	p.runner.setRevocationSource(p.node.SignedRevocations)
 	// The runner needs the trust lists before it repeats interrupted runs.
-	if err := errors.Join(p.runner.sendTrust(), p.tags.storeAndSend(p.node.Tags())); err != nil {
+	if err := errors.Join(p.runner.sendTrust(), p.tags.sendTags(p.node)); err != nil {
 		return err
 	}
 	p.goroutines.Go(p.forwardValues)
@@ -126,26 +126,13 @@ func (p *process) startParts(home homedir.Home) error {
 }
 
 // startObserver starts to forward the events of the cluster to the runner and to the streams of clients.
-func (p *process) startObserver(events *service.Hub, answers *service.AnswerForwarder) {
-	observer := &observer{
-		runner:    p.runner,
-		hub:       events,
-		logger:    p.logger,
-		nowFunc:   time.Now,
-		audits:    p.audits,
-		rootState: p.answerRootQuery,
-		answerBuiltin: func(q secgossip.Query, answer func([]byte) ([]byte, error)) {
-			p.runInBackground(func() {
-				if p.awaitAnswerDue(q) {
-					answers.AnswerBuiltin(q, answer)
-				}
-			})
-		},
+func (p *process) startObserver(events *service.Hub) {
+	p.observer = &observer{
+		runner: p.runner, hub: events, logger: p.logger, audits: p.audits, answerBuiltin: p.answerBuiltinQuery,
 	}
-	observer.startCoalescing()
-	p.observer = observer
-	p.goroutines.Go(func() { observer.members.deliverBatches(p.ctx) })
-	p.goroutines.Go(func() { observer.events.deliverBatches(p.ctx) })
+	p.observer.startCoalescing()
+	p.goroutines.Go(func() { p.observer.members.deliverBatches(p.ctx) })
+	p.goroutines.Go(func() { p.observer.events.deliverBatches(p.ctx) })
 }
 
 // startNode starts the gossip node. It waits for the renewal of an expired certificate, and for the bind address.
@@ -217,7 +204,7 @@ func (p *process) nodeConfig() secgossip.Config {
 
 // loadHome loads the keys and certificates from the home. It drops the privileges of the process as soon as
 // the keys are loaded.
-func (p *process) loadHome(home homedir.Home, options startOptions) error {
+func (p *process) loadHome(home homedir.Home) error {
 	if err := home.Sweep(p.stateDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		// Leftover files are encrypted and never read, so this is not fatal. The next startup tries again.
 		p.logger.Warn("cannot remove temporary files", "error", err)
@@ -230,15 +217,15 @@ func (p *process) loadHome(home homedir.Home, options startOptions) error {
 	p.identity, err = home.LoadNodeAndConfine(p.stateDir, p.settings.Unlock,
 		p.settings.Keyring == settings.KeyringMemory, func() error {
 			// Unix sockets must be created while the process may still write to their folders.
-			if listening = p.listenMetrics(options); listening != nil {
+			if listening = p.listenMetrics(p.options); listening != nil {
 				return listening
 			}
 			p.listenHostSocket()
-			if options.confine == nil {
+			if p.options.confine == nil {
 				return nil
 			}
 			var err error
-			p.layers, err = options.confine(p.metricsSocketFolder())
+			p.layers, err = p.options.confine(p.metricsSocketFolder())
 			return err
 		}, home.CertificateValidationTime(p.stateDir, time.Now()))
 	if listening != nil {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"sync"
-	"sync/atomic"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/secgossip"
@@ -13,28 +12,15 @@ import (
 // tags tracks the tags of this node and sends changes to the runner. The settings define the initial tags,
 // and changes by clients override them.
 type tags struct {
-	runner   *runnerClient
-	snapshot atomic.Pointer[map[string]string]
+	runner *runnerClient
 
 	mu       sync.Mutex        // held while the tags change
 	settings map[string]string // tags from the current settings
 }
 
-// newTags returns the tags from the settings. Changes by clients are added after the node has started,
-// because the node stores them.
-func newTags(settings map[string]string, runner *runnerClient) *tags {
-	t := &tags{runner: runner, settings: settings}
-	t.snapshot.Store(&settings)
-	return t
-}
-
-// currentTags returns the current tags of the node.
-func (t *tags) currentTags() map[string]string { return *t.snapshot.Load() }
-
-// storeAndSend stores the node's tags and sends them to the runner.
-func (t *tags) storeAndSend(all map[string]string) error {
-	t.snapshot.Store(&all)
-	if err := t.runner.link.Send(&link.Tags{Tags: all}); err != nil {
+// sendTags sends the current tags of the node to the runner.
+func (t *tags) sendTags(node *secgossip.Node) error {
+	if err := t.runner.link.Send(&link.Tags{Tags: node.Tags()}); err != nil {
 		return fmt.Errorf("sending the tags to the runner: %w", err)
 	}
 	return nil
@@ -51,7 +37,7 @@ func (t *tags) reloadTags(node *secgossip.Node, settings map[string]string) (cha
 		return false, err
 	}
 	t.settings = settings
-	return true, t.storeAndSend(node.Tags()) // changes by clients still apply
+	return true, t.sendTags(node) // changes by clients still apply
 }
 
 // update sets and deletes tags at the request of a client, and returns all tags.
@@ -62,5 +48,5 @@ func (t *tags) update(node *secgossip.Node, set map[string]string, deleted []str
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return all, t.storeAndSend(node.Tags()) // a concurrent update may have made `all` stale
+	return all, t.sendTags(node) // a concurrent update may have made `all` stale
 }

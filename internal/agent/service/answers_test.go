@@ -28,7 +28,7 @@ func TestOnlyAStreamForQueriesMayAnswerOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, _ := h.Subscribe(filters)
+		s, _ := h.Subscribe(filters, false)
 		if got := h.hasResponder("load"); got != test.want {
 			t.Errorf("filters %q: got %v, want %v", test.filters, got, test.want)
 		}

@@ -76,7 +76,7 @@ func (s *service) StreamEvents(
 	if err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
-	subscriber, ok := s.Streams.subscribe(filters, req.GetHistory())
+	subscriber, ok := s.Streams.Subscribe(filters, req.GetHistory())
 	if !ok {
 		return connect.NewError(connect.CodeResourceExhausted, "too many streams are open")
 	}

@@ -127,7 +127,7 @@ type revocationTarget struct {
 // askKeepersForEnrollments updates r with the enrollment lists of all keepers.
 func (s *service) askKeepersForEnrollments(r *revocationTarget) {
 	r.trust, r.now = s.Trust, time.Now()
-	all, silent, err := s.ListEnrollments(s.Context)
+	all, silent, err := s.SyncEnrollments(s.Context)
 	if err != nil { // revocation must work even if the issuing key cannot be unlocked
 		all, silent = r.enrollments, []string{s.Node.Name()}
 	}

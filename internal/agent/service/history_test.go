@@ -28,7 +28,7 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	restarted.PublishMemberEvent(now, "member-join", both)
 	expect := func(filters []handler.Filter, want ...string) {
 		t.Helper()
-		s, _ := restarted.subscribe(filters, true)
+		s, _ := restarted.Subscribe(filters, true)
 		var got []string
 		for _, r := range s.history {
 			text := r.GetUser().GetName() + string(r.GetUser().GetPayload()) + r.GetMember().GetType()
@@ -55,10 +55,10 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 
 func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
 	h := NewHub()
-	plain, _ := h.subscribe(nil, false)
-	page, _ := h.subscribe(nil, true)
+	plain, _ := h.Subscribe(nil, false)
+	page, _ := h.Subscribe(nil, true)
 	h.recordEventForOtherHosts(time.Now(), secgossip.Event{Name: "canary"})
-	later, _ := h.subscribe(nil, true)
+	later, _ := h.Subscribe(nil, true)
 	if got, want := []int{len(plain.pendingRecords), len(page.pendingRecords), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("a plain stream, an open page and a later page have %v records, want %v", got, want)
 	}

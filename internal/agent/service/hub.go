@@ -8,6 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
 // Hub distributes event records to all open streams without blocking. If a client reads too slowly, its
@@ -59,11 +60,7 @@ const maxSubscribers = 64
 func NewHub() *Hub { return &Hub{subscribers: make(map[*Subscriber]struct{})} }
 
 // Subscribe opens a stream for the records that match filters. It returns false if too many streams are open.
-func (h *Hub) Subscribe(filters []handler.Filter) (*Subscriber, bool) {
-	return h.subscribe(filters, false)
-}
-
-func (h *Hub) subscribe(filters []handler.Filter, withHistory bool) (*Subscriber, bool) {
+func (h *Hub) Subscribe(filters []handler.Filter, withHistory bool) (*Subscriber, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.subscribers) >= maxSubscribers {
@@ -132,14 +129,7 @@ func (s *Subscriber) enqueueRecord(record sizedRecord) {
 	}
 	s.size += record.size
 	s.pendingRecords = append(s.pendingRecords, record)
-	s.wakeLocked()
-}
-
-func (s *Subscriber) wakeLocked() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	pace.WakeLoop(s.wake)
 }
 
 // Take removes and returns as many queued records as fit into one message, and the number of records dropped
@@ -167,6 +157,6 @@ func (s *Subscriber) Take() ([]*secgossipv1.EventRecord, uint64) {
 		}
 		return records, dropped
 	}
-	s.wakeLocked()
+	pace.WakeLoop(s.wake)
 	return records, dropped
 }

@@ -38,7 +38,7 @@ func subscribe(t *testing.T, h *Hub, filters ...string) *Subscriber {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, ok := h.Subscribe(parsed)
+	s, ok := h.Subscribe(parsed, false)
 	if !ok {
 		t.Fatal("no stream could be opened")
 	}
@@ -156,13 +156,13 @@ func TestStreamsAreBounded(t *testing.T) {
 	for range maxSubscribers {
 		all = append(all, subscribe(t, h))
 	}
-	if _, ok := h.Subscribe(nil); ok {
+	if _, ok := h.Subscribe(nil, false); ok {
 		t.Errorf("stream %d was opened", maxSubscribers+1)
 	}
 	h.unsubscribe(all[0])
 	h.unsubscribe(all[0]) // the second call must not free another slot
 	subscribe(t, h)
-	if _, ok := h.Subscribe(nil); ok {
+	if _, ok := h.Subscribe(nil, false); ok {
 		t.Errorf("stream %d was opened", maxSubscribers+1)
 	}
 }
@@ -232,7 +232,7 @@ func TestStreamsOpenAndCloseDuringPublishing(t *testing.T) {
 		group.Go(func() { fireEvents(h, 0, 200) })
 		group.Go(func() {
 			for range 50 {
-				s, ok := h.Subscribe(nil)
+				s, ok := h.Subscribe(nil, false)
 				if !ok {
 					t.Error("no stream could be opened")
 					return

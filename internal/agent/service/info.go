@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"maps"
 	"runtime"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -19,7 +20,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 			"goroutines": fmt.Sprint(runtime.NumGoroutine()),
 			"cpu_count":  fmt.Sprint(runtime.NumCPU()),
 		},
-		"tags":           s.Tags(),
+		"tags":           s.Node.Tags(),
 		"event_handlers": {},
 		"sandbox":        {},
 		"confinement":    {},
@@ -32,9 +33,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	for _, layer := range s.Layers {
 		sections["confinement"][layer.Name] = fmt.Sprintf("enforced: %t (%s)", layer.Enforced, layer.Detail)
 	}
-	for name, values := range s.Node.Info() {
-		sections[name] = values
-	}
+	maps.Copy(sections, s.Node.Info())
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	status, _ := s.Runner.Status() // after an error, the previous status

@@ -44,7 +44,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		if why := NameConflictReason(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, newNameRefusal(holder, why)
 		}
-	} else if all, _, err := s.ListEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
+	} else if all, _, err := s.SyncEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
 			return nil, connect.NewError(connect.CodeAlreadyExists, holder.NameTakenReason())
 		}
@@ -54,11 +54,15 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 	}
 	s.Logger.Info("host invited", "subject", name, "principal", string(principal.Name), "until", invitation.Ends)
 	s.auditChange(ctx, "invite", name, nil)
-	out := new(secgossipv1.InviteResponse)
+	return &secgossipv1.InviteResponse{Endpoints: s.listEndpoints()}, nil
+}
+
+// listEndpoints returns the addresses at which other members reach this node.
+func (s *service) listEndpoints() (addresses []string) {
 	for _, endpoint := range s.Node.Endpoints() {
-		out.Endpoints = append(out.Endpoints, endpoint.String())
+		addresses = append(addresses, endpoint.String())
 	}
-	return out, nil
+	return addresses
 }
 
 // ListInvitations returns the invitations that can still be used at this agent, and the invitations that the revocation
@@ -113,13 +117,13 @@ func invitationMessage(invitation link.Invitation) *secgossipv1.OpenInvitation {
 		Ends: timestamppb.New(time.Unix(invitation.Ends, 0)),
 	}
 	if invitation.ClosedReason != "" {
-		m.ClosedReason, m.Replacement = invitation.ClosedReason, ReplacementCommand(invitation, time.Now())
+		m.ClosedReason, m.Replacement = invitation.ClosedReason, replacementCommand(invitation, time.Now())
 	}
 	return m
 }
 
-// ReplacementCommand returns the command that creates a similar invitation. It rounds the remaining time up to days.
-func ReplacementCommand(invitation link.Invitation, now time.Time) string {
+// replacementCommand returns the command that creates a similar invitation. It rounds the remaining time up to days.
+func replacementCommand(invitation link.Invitation, now time.Time) string {
 	const day = 24 * time.Hour
 	command, remaining := "secgossip invite", time.Unix(invitation.Ends, 0).Sub(now)
 	if invitation.Client {

@@ -96,11 +96,8 @@ func (s *service) ListRevocations(
 func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error) {
 	answer := &secgossipv1.FetchTrustResponse{
 		Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...),
+		Addresses: s.listEndpoints(), Keepers: make(map[string]string),
 	}
-	for _, endpoint := range s.Node.Endpoints() {
-		answer.Addresses = append(answer.Addresses, endpoint.String())
-	}
-	answer.Keepers = make(map[string]string)
 	var hasLivePeer, hasLostPeer bool
 	for _, m := range s.Node.Members() {
 		hasLeft := m.Status == secgossip.StatusLeaving || m.Status == secgossip.StatusLeft

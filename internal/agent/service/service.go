@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"connectrpc.com/connect/v2"
@@ -45,7 +46,6 @@ type Config struct {
 
 // Process is the network process, in which the service runs.
 type Process interface {
-	Tags() map[string]string
 	// SetTags changes the node's tags and returns all of them.
 	SetTags(set map[string]string, deleted []string) (map[string]string, error)
 
@@ -55,9 +55,9 @@ type Process interface {
 
 	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once.
 	StartLeaving()
-	// ListEnrollments returns the enrollments of all keepers, and the names of the keepers that did not answer. It
+	// SyncEnrollments returns the enrollments of all keepers, and the names of the keepers that did not answer. It
 	// works only on a keeper.
-	ListEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
+	SyncEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
 	// Audit records an authorization decision and the name that the call affects.
 	Audit(r rpcauth.AuditRecord, about string)
 	// Background runs a function that must outlive its call, and the agent waits for that function. Background
@@ -82,48 +82,35 @@ func New(config Config) secgossipv1connect.AgentServiceHandler {
 
 // toRPCError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected errors.
 func (s *service) toRPCError(err error) error {
+	isAnyOf := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+	}
 	code := connect.CodeInternal
 	switch {
-	case errors.Is(err, rpcauth.ErrGrant), errors.Is(err, secgossip.ErrNotYours):
+	case isAnyOf(rpcauth.ErrGrant, secgossip.ErrNotYours):
 		code = connect.CodePermissionDenied
-	case errors.Is(err, secgossip.ErrClosed):
+	case isAnyOf(secgossip.ErrClosed):
 		code = connect.CodeUnavailable
-	case errors.Is(err, secgossip.ErrNoQuery):
+	case isAnyOf(secgossip.ErrNoQuery):
 		code = connect.CodeNotFound
-	case errors.Is(err, secgossip.ErrDuplicate):
+	case isAnyOf(secgossip.ErrDuplicate):
 		code = connect.CodeAlreadyExists
-	case errors.Is(err, secgossip.ErrBusy), errors.Is(err, secgossip.ErrUnwritten),
-		errors.Is(err, secgossip.ErrChoosing):
+	case isAnyOf(secgossip.ErrBusy, secgossip.ErrUnwritten, secgossip.ErrChoosing):
 		code = connect.CodeResourceExhausted
-	case errors.Is(err, secgossip.ErrNotKeeper), errors.Is(err, secgossip.ErrNoEpoch),
-		errors.Is(err, secgossip.ErrRotating), errors.Is(err, secgossip.ErrClock), errors.Is(err, secgossip.ErrStale),
-		errors.Is(err, secgossip.ErrTogether), errors.Is(err, secgossip.ErrPunctuation):
+	case isAnyOf(secgossip.ErrNotKeeper, secgossip.ErrNoEpoch, secgossip.ErrRotating, secgossip.ErrClock,
+		secgossip.ErrStale, secgossip.ErrTogether, secgossip.ErrPunctuation):
 		code = connect.CodeFailedPrecondition
-	case errors.Is(err, secgossip.ErrStep), errors.Is(err, secgossip.ErrRevoke),
-		errors.Is(err, secgossip.ErrRevocations):
+	case isAnyOf(secgossip.ErrStep, secgossip.ErrRevoke, secgossip.ErrRevocations):
 		code = connect.CodeOutOfRange
-	case errors.Is(err, secgossip.ErrTooLarge), errors.Is(err, secgossip.ErrPayload), errors.Is(err, errFollowTimeout),
-		errors.Is(err, secgossip.ErrOrigin), errors.Is(err, errQueryID), isInvalidSignedMessage(err):
+	case isAnyOf(secgossip.ErrTooLarge, secgossip.ErrPayload, errFollowTimeout, secgossip.ErrOrigin, errQueryID),
+		// A signed event or query is malformed, outside its validity period or not trusted.
+		isAnyOf(rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired, rpcauth.ErrNotYetValid,
+			rpcauth.ErrUnknownSigner, pki.ErrRevoked, pki.ErrSignerRevoked):
 		code = connect.CodeInvalidArgument
 	default:
 		s.Logger.Error("rpc failed", "error", err)
 	}
 	return connect.NewError(code, err.Error())
-}
-
-// isInvalidSignedMessage reports whether err means that a signed event or query is malformed, outside its
-// validity period or not trusted.
-func isInvalidSignedMessage(err error) bool {
-	for _, target := range []error{
-		rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired,
-		rpcauth.ErrNotYetValid, rpcauth.ErrUnknownSigner,
-		pki.ErrRevoked, pki.ErrSignerRevoked,
-	} {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
 }
 
 // Leave makes the node leave the cluster and waits until the leave has been announced. The caller may then

@@ -53,7 +53,7 @@ func (p fakeProcess) StartLeaving()                   { p.onLeave() }
 func (fakeProcess) Audit(rpcauth.AuditRecord, string) {}
 func (fakeProcess) Background(job func()) bool        { job(); return true }
 
-func (p fakeProcess) ListEnrollments(context.Context) (enrollments.List, []string, error) {
+func (p fakeProcess) SyncEnrollments(context.Context) (enrollments.List, []string, error) {
 	p.onListEnrollments()
 	return nil, nil, nil
 }
