@@ -15,6 +15,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -193,7 +194,7 @@ func (s *secgossip) listen(ctx context.Context, agent int) (<-chan string, error
 
 func (s *secgossip) fire(ctx context.Context, payload string) error {
 	_, err := s.caller.Fire(ctx, rpcauth.EventRequest{Name: "bench", Payload: []byte(payload), Life: s.life})
-	if problem := new(homedir.Problem); errors.As(err, &problem) {
+	if _, isRefused := errors.AsType[*problem.Problem](err); isRefused {
 		return errBusy
 	}
 	return err

@@ -41,7 +41,6 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
@@ -104,7 +103,7 @@ func Open(dir, addr string) (*Client, error) {
 // CheckAddr returns an error unless addr is an address or a list of addresses for Open.
 func CheckAddr(addr string) error {
 	_, err := homedir.ParseAgents(addr)
-	return problem.RemoveHostLabels(err)
+	return err
 }
 
 // New is like Open, but takes an identity that is already loaded. Close destroys the key of that identity.

@@ -287,7 +287,7 @@ func checkActionPrograms(line string) error {
 	}
 	for _, p := range programs {
 		if p.isFirst && !filepath.IsAbs(p.path) {
-			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), problem.Do("write an absolute path"))
+			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), "write an absolute path")
 		}
 		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -64,7 +64,7 @@ func (p program) checkProgram() error {
 	case p.isFirst && !filepath.IsAbs(p.path):
 		return problem.WithFix(
 			fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own", p.path),
-			problem.Do("write an absolute path"))
+			"write an absolute path")
 	case !filepath.IsAbs(p.path):
 		return nil
 	case !p.isDirect:

@@ -95,7 +95,7 @@ func explainMissingShell(title string, err error) error {
 	}
 	return problem.WithFix(
 		fmt.Errorf("handler %q is a command line, and there is no %s to run it: %w", title, sandbox.Shell, err),
-		problem.Do("name a program by its path alone, without arguments"))
+		"name a program by its path alone, without arguments")
 }
 
 // checkClient checks that the handler's client home exists and does not overlap the agent's private paths. It
@@ -109,12 +109,12 @@ func (s Spec) checkClient(private []string) error {
 		return sandbox.IsPathWithin(client, path) || sandbox.IsPathWithin(path, client)
 	}) {
 		return problem.WithFix(fmt.Errorf("handler %q: client %q is the agent's own", s.title(), client),
-			problem.Do("{}, with a DIR that belongs to the handler's user",
-				problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR")))
+			"{}, with a DIR that belongs to the handler's user",
+			problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR"))
 	}
 	if _, err := os.Stat(filepath.Join(client, "client")); err != nil {
 		return problem.WithFix(fmt.Errorf("handler %q: client: %w", s.title(), err),
-			problem.Run("secgossip pki issue client NAME --grant GRANT --out {1}"), client)
+			"{}", problem.Here("secgossip pki issue client NAME --grant GRANT --out {1}", client))
 	}
 	return nil
 }

@@ -111,10 +111,10 @@ func ParseFilter(text string) (Filter, error) {
 func (s Spec) checkFilterNames() error {
 	for _, filter := range s.Filters {
 		if !isNamePattern(filter.Name) {
-			return problem.WithFix(fmt.Errorf("handler %q never runs: no event can be called %q",
-				s.title(), filter.Name),
-				problem.Do("use up to {1} letters of ASCII, digits, dots, underscores, dashes, colons and @, "+
-					"a letter or digit first; * stands for any of them, and ? for one"), maxName)
+			return problem.WithFix(
+				fmt.Errorf("handler %q never runs: no event can be called %q", s.title(), filter.Name),
+				"use up to {} letters of ASCII, digits, dots, underscores, dashes, colons and @, a letter or digit "+
+					"first; * stands for any of them, and ? for one", maxName)
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -30,7 +29,7 @@ type Enrollment struct {
 func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, error) {
 	got, err := enrollHome(ctx, homedir.Home(dir), invitation, node)
 	if err != nil {
-		return Enrollment{}, problem.RemoveHostLabels(err)
+		return Enrollment{}, err
 	}
 	if got.Identity.Kind == pki.KindClient {
 		return Enrollment{Name: string(got.Identity.Name), IsClient: true}, nil

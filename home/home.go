@@ -35,10 +35,10 @@ func (h Home) Lock() (io.Closer, error) {
 		_, err = homedir.Home(h).ReadFiles(homedir.Home(h).DefaultStateDir()) // returns an error with a hint
 	}
 	if err != nil {
-		return nil, problem.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
+		return nil, err // a nil *os.File would be a non-nil io.Closer
 	}
 	if err := homedir.Home(h).Recover(homedir.Home(h).DefaultStateDir()); err != nil {
-		return nil, errors.Join(problem.RemoveHostLabels(err), lock.Close())
+		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
 }
@@ -62,7 +62,7 @@ type Node struct {
 func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	n, err := homedir.Home(h).LoadNode(homedir.Unlock(unlock), time.Now())
 	if err != nil {
-		return nil, problem.RemoveHostLabels(err)
+		return nil, err
 	}
 	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: homedir.Home(h), loadedNode: n}, nil
 }
@@ -94,8 +94,7 @@ type Client = homedir.Client
 // LoadClient loads the client of this home, with the same kinds of checks as LoadNode. To call an agent, use
 // client.Open, which loads the client itself.
 func (h Home) LoadClient() (*Client, error) {
-	client, err := homedir.Home(h).LoadClient(time.Now())
-	return client, problem.RemoveHostLabels(err)
+	return homedir.Home(h).LoadClient(time.Now())
 }
 
 // Problem is an error that the operator can fix. Use errors.As with a *Problem to get it from the errors of this
@@ -114,4 +113,4 @@ func (h Home) LoadClient() (*Client, error) {
 //	Code, Severity, Kind, Since
 //	What, Cause, Commands, Nodes, Unanswered
 //	String() string
-type Problem = homedir.Problem
+type Problem = problem.Problem

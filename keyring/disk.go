@@ -89,9 +89,9 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 		return nil
 	case owner == 0 && self > 0 && mode.Perm()&0o037 != 0:
 		return problem.WithFixAfter(
-			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), problem.RunLead,
-			problem.Do("{}; or mount the volume that it is on read-only",
-				problem.Here("chown {1} {2} && chmod 600 {2}")), self, path)
+			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()),
+			problem.RunLead, "{}; or mount the volume that it is on read-only",
+			problem.Here("chown {1} {2} && chmod 600 {2}", self, path))
 	case owner == 0 && self > 0:
 		return nil // root has granted read access through a group or an ACL
 	case owner != self && self == 0:
@@ -102,8 +102,8 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 			"chown {1} {2}", self, path)
 	case mode.Perm()&0o077 != 0:
 		return problem.WithCommand(
-			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), "chmod 600 {1}",
-			path)
+			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()),
+			"chmod 600 {1}", path)
 	}
 	return nil
 }

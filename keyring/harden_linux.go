@@ -72,8 +72,8 @@ func isLockingRefused(err error) bool {
 func forbiddenLockingError(err error) error {
 	return problem.WithFix(
 		fmt.Errorf("%w: the limit allows it, and this host or container does not: %w", ErrLockedMemory, err),
-		problem.Do("CAP_IPC_LOCK for the container (systemd-nspawn --capability=CAP_IPC_LOCK), "+
-			"or no filter of system calls that refuses mlock"))
+		"CAP_IPC_LOCK for the container (systemd-nspawn --capability=CAP_IPC_LOCK), or no filter of system calls that "+
+			"refuses mlock")
 }
 
 // lockedMemoryNeeded returns the maximum number of bytes that must be locked. That is one page for each secret, two
@@ -90,8 +90,8 @@ func memlockError(err error, limit uint64, need int) error {
 		return forbiddenLockingError(err)
 	}
 	return problem.WithFixAfter(
-		fmt.Errorf("%w: %d KiB are allowed and %d KiB needed", ErrLockedMemory, limit/1024, kib), "; ",
-		problem.Do("set LimitMEMLOCK={1}K in the service's unit, or run {}", problem.Here("ulimit -l {1}")), kib)
+		fmt.Errorf("%w: %d KiB are allowed and %d KiB needed", ErrLockedMemory, limit/1024, kib),
+		"; ", "set LimitMEMLOCK={}K in the service's unit, or run {}", kib, problem.Here("ulimit -l {1}", kib))
 }
 
 // tryLock tests whether size bytes of memory can be locked, and releases them again.

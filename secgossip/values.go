@@ -217,7 +217,7 @@ func describeStranded(v *values.Value, isStored bool) Problem {
 		fix = problem.Do("let any client run {}", problem.Here("secgossip unset {1}"))
 	}
 	if !isStored {
-		return problem.ValueLacking.New(v.Name, v.Keeper, fix.Format(v.Name))
+		return problem.ValueLacking.New(v.Name, v.Keeper, fix.With(v.Name))
 	}
-	return problem.ValueStranded.New(v.Name, v.Keeper, fix.Format(v.Name))
+	return problem.ValueStranded.New(v.Name, v.Keeper, fix.With(v.Name))
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
@@ -43,10 +42,9 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	outcome, err := action.Ask(ctx, name)
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: this handler may not request any action", errForbidden),
-			Next: "list the action under `actions` in the handler's settings, and define its command under the top-level `actions`",
-		}
+		return problem.New(fmt.Errorf("%w: this handler may not request any action", errForbidden),
+			"list the action under `actions` in the handler's settings, and define its command under the top-level "+
+				"`actions`")
 	case errors.Is(err, action.ErrNone):
 		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", errUsage)
 	case errors.Is(err, context.DeadlineExceeded):
@@ -55,7 +53,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		return err
 	case outcome.Forbidden:
 		reason, fix := problem.Split(action.ErrForbidden)
-		return &homedir.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, reason), Next: fix.Hint}
+		return problem.New(fmt.Errorf("%w: action %q: %s", errForbidden, name, reason), "{}", fix.Fix)
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -32,8 +33,8 @@ func newAgentCmd(e *env) *cobra.Command {
 			file := settings.NewFiles(home, files)
 			inFile, badFile := file.Read()
 			_, isPartial := errors.AsType[*settings.Mistakes](badFile)
-			if hint := home.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
-				badFile = &homedir.Problem{Err: badFile, Next: hint}
+			if hint := home.OwnerHint(); hint != nil && errors.Is(badFile, keyring.ErrPermissions) {
+				badFile = problem.New(badFile, "{}", hint)
 			}
 			e.warnOfBackupCopies(file)
 			doubts := errors.Join(file.CheckMisnamedFiles(), inFile.CheckFilters())
@@ -58,12 +59,13 @@ func newAgentCmd(e *env) *cobra.Command {
 				if err := agent.Check(home, all, mistakes); err != nil {
 					return err
 				}
-				return e.printResult(map[string]bool{"ok": true}, e.withHints(func(w io.Writer) {
+				return e.printResult(map[string]bool{"ok": true}, func(w io.Writer) {
 					fmt.Fprintln(w, "An agent can start with these settings, and its handlers can run")
 					if pid := home.LockedBy(); pid != "" {
-						fmt.Fprintf(w, "An agent is running with this home, process %s: run `secgossip reload` or restart it to apply the settings\n", pid)
+						fmt.Fprint(w, e.hint("An agent is running with this home, process {}: run {} or restart it to "+
+							"apply the settings\n", pid, problem.Here("secgossip reload")))
 					}
-				}))
+				})
 			}
 			if mistakes != nil {
 				return fmt.Errorf("%w: %w", agent.ErrSetup, mistakes)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -39,9 +40,9 @@ func (e *env) warnOfReadOnlyPaths(ctx context.Context, home homedir.Home, all se
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if physical, err := filepath.EvalSymlinks(path); err == nil && isReadOnlyInUnit(string(unit), physical) {
-			e.warn(fmt.Sprintf("%s makes the writable path %q read-only: add %s under [Service] with "+
-				"`systemctl edit secgossip`, and restart the agent",
-				service, path, shell.Quote("ReadWritePaths="+path)))
+			e.warn("{} makes the writable path {} read-only: add {} under [Service] with {}, and restart the agent",
+				service, fmt.Sprintf("%q", path), shell.Quote("ReadWritePaths="+path),
+				problem.Here("systemctl edit secgossip"))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // agentList holds the agents of the client in a home.
@@ -151,10 +152,8 @@ func (e *env) storeAddedAgents(list *agentList, added []homedir.Agent) error {
 		}
 	}
 	if len(list.agents) > homedir.MaxClientAgents {
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: a client has at most %d agents", errUsage, homedir.MaxClientAgents),
-			Next: "nothing was changed; `secgossip agents remove NODE` removes an agent",
-		}
+		return problem.New(fmt.Errorf("%w: a client has at most %d agents", errUsage, homedir.MaxClientAgents),
+			"nothing was changed; {} removes an agent", problem.Here("secgossip agents remove NODE"))
 	}
 	if err := homedir.StoreFurtherAgents(list.operator, list.agents[1:]); err != nil {
 		return err
@@ -172,10 +171,8 @@ func (e *env) removeAgent(_ context.Context, list *agentList, args []string) (er
 		listed := joinAgents(list.agents, ", ")
 		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", errUsage, args[0], safeText(listed))
 	case len(kept) == 0:
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: a client needs at least one agent", errUsage),
-			Next: "first add another agent: `secgossip agents add NODE@HOST:PORT`",
-		}
+		return problem.New(fmt.Errorf("%w: a client needs at least one agent", errUsage), "first add another agent: {}",
+			problem.Here("secgossip agents add NODE@HOST:PORT"))
 	case !isNamed(list.agents[0]):
 		err = homedir.StoreFurtherAgents(list.operator, kept[1:])
 	case !list.home.HasClientAlone():

@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // nameCheckTimeout limits the check of new agents. It is short, because an agent that is off is added anyway.
@@ -41,10 +42,8 @@ func (e *env) checkNodeNames(ctx context.Context, home homedir.Home, added []hom
 	defer cancel()
 	for _, err := range e.checkAgents(ctx, home, added) {
 		if errors.Is(err, client.ErrOtherNode) {
-			return &homedir.Problem{
-				Err:  fmt.Errorf("%w: %s", errUsage, describeAgentError(err)),
-				Next: "nothing was changed; correct the name or the address",
-			}
+			return problem.New(fmt.Errorf("%w: %s", errUsage, describeAgentError(err)),
+				"nothing was changed; correct the name or the address")
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
@@ -52,8 +52,8 @@ func (e *env) addKeepersToNewClient(ctx context.Context, home homedir.Home, isIs
 		err = own.addKeepers(ctx, list, keepers)
 	}
 	if err != nil {
-		own.warn(fmt.Sprintf("this client knows only one agent: %s. Later, run `secgossip agents add` as this client",
-			safeText(rpc.ErrorText(err))))
+		own.warn("this client knows only one agent: {}. Later, run {} as this client", safeText(rpc.ErrorText(err)),
+			problem.Here("secgossip agents add"))
 	} else if len(list.agents) > 1 {
 		own.warn("if its first agent fails, this client calls " + safeText(joinAgents(list.agents[1:], ", ")))
 	}
@@ -86,7 +86,8 @@ func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []home
 		return nil, first.explainCallError(err)
 	}
 	if len(trust.GetKeepers()) == 0 {
-		e.warn("the agent names no keeper, perhaps because it is older. Use `secgossip agents add NODE@HOST:PORT`")
+		e.warn("the agent names no keeper, perhaps because it is older. Use {}",
+			problem.Here("secgossip agents add NODE@HOST:PORT"))
 	}
 	return trust.GetKeepers(), nil
 }
@@ -113,9 +114,9 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 		if keeper := candidates[i]; err == nil {
 			added = append(added, keeper)
 		} else {
-			e.warn(fmt.Sprintf("the keeper %s cannot take over for this client: %s. "+
-				"Open its RPC port, and run `secgossip agents add %[1]s` as this client",
-				safeText(keeper.String()), describeAgentError(err)))
+			e.warn("the keeper {} cannot take over for this client: {}. Open its RPC port, and run {} as this client",
+				safeText(keeper.String()), describeAgentError(err),
+				problem.Here("secgossip agents add {1}", safeText(keeper.String())))
 		}
 	}
 	if len(added) == 0 {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/audit"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -112,21 +112,18 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	if chainErr, ok := errors.AsType[*audit.ChainError](err); ok {
 		err = brokenAuditError(chainErr)
 	} else if errors.Is(err, fs.ErrPermission) {
-		err = &homedir.Problem{Err: err, Next: "run this as root, or as the agent's user"}
+		err = problem.New(err, "run this as root, or as the agent's user")
 	} else if err == nil && head.Number == 0 {
-		err = &homedir.Problem{
-			Err:  fmt.Errorf("%s has no audit log", dir.State()),
-			Next: "start the agent of this host, which writes the audit log",
-		}
+		err = problem.New(fmt.Errorf("%s has no audit log", dir.State()),
+			"start the agent of this host, which writes the audit log")
 	}
 	return by.Name, head, err
 }
 
 func brokenAuditError(chainErr *audit.ChainError) error {
-	return &homedir.Problem{
-		Err:  fmt.Errorf("the audit log is not as it was written: %w", chainErr),
-		Next: "inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a disk failure, or a change by root",
-	}
+	return problem.New(fmt.Errorf("the audit log is not as it was written: %w", chainErr),
+		"inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a "+
+			"disk failure, or a change by root")
 }
 
 // auditView is the JSON output of `audit verify`.
@@ -183,7 +180,8 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 			if asking != nil {
 				e.warn("cannot ask the other members: " + safeText(rpc.ErrorText(asking)))
 			}
-			return silentNodesError(missing, "they may have seen other records: run `secgossip audit verify` again when `secgossip members` shows them alive")
+			return silentNodesError(missing, "they may have seen other records: run {} again when {} shows them alive",
+				problem.Here("secgossip audit verify"), problem.Here("secgossip members"))
 		},
 	}
 }

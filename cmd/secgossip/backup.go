@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newBackupCmd(e *env) *cobra.Command {
@@ -26,19 +27,16 @@ func newBackupCmd(e *env) *cobra.Command {
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
-				return &homedir.Problem{
-					Err:  fmt.Errorf("%s: %w", out, os.ErrExist),
-					Next: "a backup is never overwritten: name another file",
-				}
+				return problem.New(fmt.Errorf("%s: %w", out, os.ErrExist),
+					"a backup is never overwritten: name another file")
 			}
 			if err := passphrase.checkFlags(home); err != nil {
 				return err
 			}
 			if home.HasRoot() && passphrase.fileToCreate != "" {
-				return &homedir.Problem{
-					Err:  fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", errUsage),
-					Next: "replace --create-passphrase-file with --passphrase-file",
-				}
+				return problem.New(
+					fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", errUsage),
+					"replace --create-passphrase-file with --passphrase-file")
 			}
 			order := homedir.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(home, unlock); err != nil {
@@ -149,7 +147,7 @@ func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.
 	}
 	// Later commands must call the restored host. --rpc-addr only named the host to compare settings with.
 	e.rpcAddr = ""
-	return e.printResult(view, e.withHints(func(w io.Writer) {
+	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",
 			home, formatDate(restored.CreatedAt), restored.Cluster)
 		if len(restored.RenewedCertificates) > 0 {
@@ -169,11 +167,12 @@ func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.
 		if restored.Node != "" {
 			own.writeSettings(w)
 			missing.writeComparison(w)
-			fmt.Fprint(w, "Evictions and bans since then are not in the backup: it learns them from the first member that it meets. If no other host is left,\n"+
-				"repeat them once its agent runs: `secgossip evict NAME`, also for clients.\n")
+			fmt.Fprint(w, e.hint("Evictions and bans since then are not in the backup: it learns them from the first "+
+				"member that it meets. If no other host is left,\nrepeat them once its agent runs: {}, also for "+
+				"clients.\n", problem.Here("secgossip evict NAME")))
 			fmt.Fprint(w, new(agentSetup).startText(home))
 		}
-	}))
+	})
 }
 
 func (e *env) restoreRoot(ctx context.Context, home homedir.Home, order homedir.RestoreOptions) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -102,24 +103,21 @@ func (e *env) connectWithSocket() (*session, error) {
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):
 		if home, unnamed := e.home(); unnamed == nil && home.HasNodeAlone() {
-			err = &homedir.Problem{
-				Err:  fmt.Errorf("the agent of this host does not run; %w", err),
-				Next: "start it: `systemctl start secgossip`, or `secgossip agent`. Root can then call it without a client. If it does not start, run `secgossip doctor`",
-			}
+			err = problem.AgentStopped.Wrap(fmt.Errorf("the agent of this host does not run; %w", err),
+				"start it: {}, or {}. Root can then call it without a client. If it does not start, run {}",
+				problem.Here("systemctl start secgossip"), problem.Here("secgossip agent"),
+				problem.Here("secgossip doctor"))
 		}
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
-		return nil, &homedir.Problem{
-			Err: fmt.Errorf(
-				"%w: only root can ask the agent of this host without a client, and the group that local-group names",
-				errForbidden),
-			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent. The group must be able to enter the agent's state directory",
-		}
+		return nil, problem.New(fmt.Errorf(
+			"%w: only root can ask the agent of this host without a client, and the group that local-group names",
+			errForbidden),
+			"run this as root; or set local-group in the agent's settings to one of your groups, and restart the "+
+				"agent. The group must be able to enter the agent's state directory")
 	case wrong != nil:
-		return nil, &homedir.Problem{
-			Err:  fmt.Errorf("%w: %w", errUnreachable, wrong),
-			Next: "start the agent of this host. If it does not start, run `secgossip doctor`",
-		}
+		return nil, problem.New(fmt.Errorf("%w: %w", errUnreachable, wrong),
+			"start the agent of this host. If it does not start, run {}", problem.Here("secgossip doctor"))
 	}
 	return e.connectToHost(socket), nil
 }
@@ -235,34 +233,29 @@ func (s *session) explainCallError(err error) error {
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, addr, rootCause(err)),
-			Next: "call another agent with --rpc-addr. If you control the host again, enroll it again: `keeper: secgossip invite NAME` on a keeper",
-		}
+		return problem.New(
+			fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, addr, rootCause(err)),
+			"call another agent with --rpc-addr. If you control the host again, enroll it again: {} on a keeper",
+			problem.OnKeeper("secgossip invite NAME"))
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
-		return &homedir.Problem{
-			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w",
-				errUnreachable, addr, rootCause(err)),
-			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
-				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
-		}
+		return problem.New(fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w",
+			errUnreachable, addr, rootCause(err)),
+			"a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. "+
+				"After that, enroll that host again: {} on a keeper, and {} there once its home is moved away. If the "+
+				"date here is wrong, set the clock", problem.OnKeeper("secgossip invite NAME"),
+			problem.OnOther("secgossip enroll"))
 	case errors.Is(err, pki.ErrRootReplaced):
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
-			Next: "its agent does not know the new root yet. Reload it: `systemctl reload secgossip` on that host, or SIGHUP",
-		}
+		return problem.New(fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
+			"its agent does not know the new root yet. Reload it: {} on that host, or SIGHUP",
+			problem.Here("systemctl reload secgossip"))
 	case errors.Is(err, pki.ErrSignerRevoked):
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
-			Next: "another keeper gives it a new certificate within a minute: try again then",
-		}
+		return problem.New(fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
+			"another keeper gives it a new certificate within a minute: try again then")
 	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
-		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w",
-				errUnreachable, addr, rootCause(err)),
-			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
-				"select the right agent with --rpc-addr",
-		}
+		return problem.New(
+			fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, addr, rootCause(err)),
+			"another cluster's agent may listen there, or bundle.pem in your home is another cluster's; select the "+
+				"right agent with --rpc-addr")
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
@@ -273,35 +266,26 @@ func (s *session) explainCallError(err error) error {
 	default:
 		return err
 	}
-	return &homedir.Problem{
-		Err:  err,
-		Next: "is the agent running, and is this its RPC address? Use --rpc-addr to call another agent",
-	}
+	return problem.New(err, "is the agent running, and is this its RPC address? Use --rpc-addr to call another agent")
 }
 
 // stoppedError returns the error for an agent that stopped during a call.
 func (s *session) stoppedError() error {
-	return &homedir.Problem{
-		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.agentLabel()),
-		Next: "see its log for the cause. The operation may have completed: check `secgossip status` and `secgossip keys list`",
-	}
+	return problem.New(fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.agentLabel()),
+		"see its log for the cause. The operation may have completed: check {} and {}",
+		problem.Here("secgossip status"), problem.Here("secgossip keys list"))
 }
 
 // explainRefusal adds a hint to an authentication error. The hint names any problem that a local check of the
 // token finds.
 func (s *session) explainRefusal(err error) error {
-	next := "see the agent's log for the reason: look for \"rpc audit\""
 	if s.operator == nil {
 		return err
 	}
-	// A long command may have renewed the token since its start.
-	if problem := homedir.RereadClient(s.operator, time.Now()).CheckToken(time.Now()); problem != nil {
-		next = problem.Error()
-		if hint := hintOf(problem); hint != "" {
-			next += "; " + hint
-		}
+	if invalid := homedir.RereadClient(s.operator, time.Now()).CheckToken(time.Now()); invalid != nil {
+		return problem.New(err, "{}", problem.Join("; ", problem.Do(invalid.Error()), hintOf(invalid)))
 	}
-	return &homedir.Problem{Err: err, Next: next}
+	return problem.New(err, "see the agent's log for the reason: look for \"rpc audit\"")
 }
 
 // rootCause returns the error inside the Connect and HTTP wrappers, which only repeat the code and the

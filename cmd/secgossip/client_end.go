@@ -1,10 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // warnOfClientEnd warns once per command if the client expires soon, so that the log of a CI job shows the
@@ -21,6 +21,6 @@ func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
 	}
 	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
-	e.warn(fmt.Sprintf("client %s expires in %s, at %s. %s: run `keeper: secgossip pki issue client NAME "+
-		"--life 180d --grant GRANT --out DIR` on a keeper", c.Name, left, formatDate(end), advice))
+	e.warn("client {} expires in {}, at {}. {}: run {} on a keeper", c.Name, left, formatDate(end), advice,
+		problem.OnKeeper("secgossip pki issue client NAME --life 180d --grant GRANT --out DIR"))
 }

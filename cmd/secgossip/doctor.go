@@ -18,7 +18,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -104,17 +103,14 @@ func (e *env) checkHomeAccess(at homedir.Home) error {
 	sudoUser, sudoUserHome := e.findSudoUser()
 	switch {
 	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && sudoUserHome != "":
-		return &homedir.Problem{Err: err, Next: describeClientOfUser(sudoUser, sudoUserHome)}
+		return problem.New(err, describeClientOfUser(sudoUser, sudoUserHome))
 	case errors.Is(err, fs.ErrPermission):
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s is another user's", errForbidden, at),
-			Next: fmt.Sprintf("run this as root: `sudo secgossip --home %s doctor`", shell.Quote(string(at))),
-		}
+		return problem.New(fmt.Errorf("%w: %s is another user's", errForbidden, at), "run this as root: {}",
+			problem.Here("sudo secgossip --home {1} doctor", string(at)))
 	case errors.Is(err, homedir.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s", errForbidden, homedir.InstalledHome),
-			Next: "run this as root: `sudo secgossip doctor`",
-		}
+		return problem.New(fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s",
+			errForbidden, homedir.InstalledHome),
+			"run this as root: {}", problem.Here("sudo secgossip doctor"))
 	}
 	return nil
 }

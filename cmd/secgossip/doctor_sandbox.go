@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -27,7 +26,9 @@ func sandboxNotes(info *secgossipv1.GetInfoResponse) (notes []doctor.Finding) {
 		if !isNoted[layer.GetName()] {
 			isNoted[layer.GetName()] = true
 			note := problem.SandboxReduced.New(layer.GetName(), layer.GetCause())
-			note.Next = cmp.Or(layer.GetFix(), note.Next)
+			if layer.GetFix() != "" {
+				problem.SetFix(&note, problem.ParseReleasedFix(layer.GetFix()))
+			}
 			notes = append(notes, doctor.NewFinding(doctor.Handlers, note))
 		}
 	}

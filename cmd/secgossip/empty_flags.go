@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // emptyTextFlags are the flags whose value is free text, so that an empty text has a meaning.
@@ -29,10 +29,8 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 			e.warn(fmt.Sprintf("--%s is empty: the default applies", name))
 			continue
 		}
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: --%s has an empty value", errUsage, name),
-			Next: fmt.Sprintf("check the variable that the value comes from, or leave --%s out", name),
-		}
+		return problem.New(fmt.Errorf("%w: --%s has an empty value", errUsage, name),
+			"check the variable that the value comes from, or leave --{} out", name)
 	}
 	return nil
 }
@@ -44,10 +42,9 @@ func parseTagFilter(text string) (name, expression string, err error) {
 		return "", "", fmt.Errorf("%w: --tag %w", errUsage, err)
 	}
 	if expression == "" {
-		return "", "", &homedir.Problem{
-			Err:  fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
-			Next: fmt.Sprintf("check the variable that the value comes from, or write --tag '%[1]s=.*' for any value, or --tag '%[1]s=^$' for no value", safeText(name)),
-		}
+		return "", "", problem.New(fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
+			"check the variable that the value comes from, or write --tag '{}=.*' for any value, or --tag '{}=^$' for "+
+				"no value", safeText(name), safeText(name))
 	}
 	return name, expression, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -117,10 +118,8 @@ func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInp
 	case occupied != nil:
 		return input, occupied
 	case err != nil:
-		return input, &homedir.Problem{
-			Err:  err,
-			Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper",
-		}
+		return input, problem.New(err, "nothing was changed; paste the whole line that {} prints on a keeper",
+			problem.OnKeeper("secgossip invite NAME"))
 	}
 	return input, home.CheckInvitation(input.invitation)
 }
@@ -148,7 +147,8 @@ func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enro
 					admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
 				}
 				if admitted.RPCAddr == defaultRPC {
-					e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr to select an agent that accepts remote calls")
+					e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr " +
+						"to select an agent that accepts remote calls")
 				}
 				return nil
 			}
@@ -177,10 +177,8 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 		err = errors.New("every host is called localhost")
 	}
 	if err != nil {
-		return "", &homedir.Problem{
-			Err:  fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err),
-			Next: "choose a name with --node; the invitation was not used",
-		}
+		return "", problem.New(fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err),
+			"choose a name with --node; the invitation was not used")
 	}
 	return name, nil
 }

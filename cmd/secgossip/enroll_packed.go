@@ -8,6 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 )
@@ -28,7 +29,7 @@ func readPacked(text []byte, from io.Reader) (*homedir.Packed, error) {
 			return p, nil
 		}
 		if err != homedir.ErrCutOff || ended != nil {
-			return nil, &homedir.Problem{Err: err, Next: "nothing was changed; issue the identity again"}
+			return nil, problem.New(err, "nothing was changed; issue the identity again")
 		}
 		var n int
 		n, ended = from.Read(all[len(all):cap(all)])
@@ -68,7 +69,7 @@ func (e *env) installPacked(ctx context.Context, home homedir.Home, p *homedir.P
 		return err
 	}
 	return e.printResult(map[string]string{"node": string(got.Name), "home": string(home)},
-		e.withHints(func(w io.Writer) {
+		func(w io.Writer) {
 			title := string(got.Name)
 			if p.IsKeeper() {
 				title = "the keeper " + title
@@ -84,7 +85,7 @@ func (e *env) installPacked(ctx context.Context, home homedir.Home, p *homedir.P
 			if p.IsKeeper() {
 				describeKeeperAccess(w, home, got)
 			}
-		}))
+		})
 }
 
 // settingsOfPacked returns the initial settings for p. Flags and existing settings override the suggestions

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -158,7 +157,8 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
 	if event.DiffersFromValue && len(req.Nodes)+len(req.Tags) == 0 {
-		e.warn(fmt.Sprintf("%s has a value with another text, and new hosts get that value. To change it, use `secgossip set %[1]s VALUE`", req.Name))
+		e.warn("{} has a value with another text, and new hosts get that value. To change it, use {}", req.Name,
+			problem.Here("secgossip set {1} VALUE", req.Name))
 	}
 	view := firedView{EventID: event.ID, LTime: event.LTime}
 	e.printText("Event '%s' dispatched! Coalescing enabled: %t\n%s", req.Name, req.Coalesce, view.EventID)
@@ -204,7 +204,8 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 		return dropHintIf(isExplained, resultError(event.ID, hosts))
 	}
 	return silentNodesError(missing,
-		"`secgossip members` shows their status; a host that is back before the event expires receives it then")
+		"{} shows their status; a host that is back before the event expires receives it then",
+		problem.Here("secgossip members"))
 }
 
 // explainUncertainDelivery extends an error of Fire with a warning that the agent may have sent the event anyway. If
@@ -213,11 +214,9 @@ func explainUncertainDelivery(event client.Event, err error) error {
 	if event.ID == "" {
 		return err
 	}
-	return &homedir.Problem{
-		Err: fmt.Errorf("%w; event %s may have been sent", err, event.ID),
-		Next: fmt.Sprintf("before you fire it again, see whether it has run: `secgossip handlers runs --event %s`",
-			event.ID),
-	}
+	return problem.New(fmt.Errorf("%w; event %s may have been sent", err, event.ID),
+		"before you fire it again, see whether it has run: {}",
+		problem.Here("secgossip handlers runs --event {1}", event.ID))
 }
 
 // readPayload returns the payload argument. If the argument is "-", it reads stdin, and returns a usage error if

@@ -30,7 +30,7 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 				isAwaited := func(node string) bool { return progress.hasState(safeText(node), "has it") }
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), isAwaited) {
 					isPrinted[p.GetWhat()] = true
-					next := e.localizeHint(problem.AddHostLabels(p.GetNext(), p.GetCommands()))
+					next := e.localizeHint(problem.ParseAgentFix(p.GetNext(), p.GetCommands()))
 					progress.showNote("secgossip: " + safeText(p.GetWhat()) + "\n  next: " + safeText(next))
 				}
 			}

@@ -84,7 +84,7 @@ func (e *env) printLineErrorHint(first error) error {
 	if first == nil {
 		return nil
 	}
-	if hint := hintOf(first); hint != "" {
+	if hint := hintOf(first); hint != nil {
 		fmt.Fprintf(e.stderr, "secgossip: hint: %s\n", safeLines(e.localizeHint(hint)))
 	}
 	return errors.Join(errReported, first)

@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -58,10 +58,9 @@ func (e *env) revokeName(
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		if withInvited {
-			return &homedir.Problem{
-				Err:  errors.New("that agent is older than this command, and does not record inviters"),
-				Next: "upgrade secgossip there, or call another keeper with --rpc-addr",
-			}
+			return problem.OldAgent.Wrap(
+				errors.New("that agent is older than this command, and does not record inviters"),
+				"upgrade secgossip there, or call another keeper with --rpc-addr")
 		}
 		if order.Kind == "" {
 			e.warn("that agent is older than this command: for a client of this name, run it again with --client")
@@ -80,11 +79,11 @@ func (e *env) revokeName(
 	case strings.HasPrefix(name, string(rpcauth.TokenName(""))):
 		e.checkIssuedClient(&view, name)
 	case answer.GetUnknown() && order.Kind == "client":
-		view.markUnknown("no client %s is known. If it exists, it is locked out now", name)
+		view.markUnknown("no client {} is known. If it exists, it is locked out now", name)
 	case answer.GetUnknown() && order.Kind == "node":
 		view.markUnknown(unknownNodeWarning, name)
 	case answer.GetUnknown():
-		view.markUnknown("no node %s has been a member here, and no such client is known. "+
+		view.markUnknown("no node {} has been a member here, and no such client is known. "+
 			"Any host or client of this name is locked out now", name)
 	}
 	view.SimilarName = answer.GetNearest()
@@ -131,9 +130,9 @@ func (e *env) revokeSigned(
 		return err
 	}
 	if err != nil {
-		e.warn(fmt.Sprintf(
-			"a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
-			safeText(req.GetName()), safeText(rpc.ErrorText(err)), req.GetVerb()))
+		e.warn("a client called {} stays valid, if it exists: {}. On a keeper, run {}", safeText(req.GetName()),
+			safeText(rpc.ErrorText(err)),
+			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), safeText(req.GetName())))
 	}
 	e.warnOfSilentKeepers(view, req.GetName())
 	return view.asError()
@@ -147,8 +146,9 @@ func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 
 func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 	if len(view.SilentKeepers) > 0 {
-		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when these keepers are reachable and upgraded",
-			safeText(name), safeText(strings.Join(view.SilentKeepers, ", "))))
+		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when "+
+			"these keepers are reachable and upgraded", safeText(name),
+			safeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }
 
@@ -160,8 +160,9 @@ func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedV
 		return
 	}
 	if m := s.member(ctx, req.GetName()); m.GetKeeper() {
-		e.warn(fmt.Sprintf("%s was a keeper, and an attacker with its keys can undo this. If it was stolen, run `secgossip evict %[1]s --root-file FILE --since TIME`",
-			safeText(req.GetName())))
+		e.warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {}",
+			safeText(req.GetName()),
+			problem.Here("secgossip evict {1} --root-file FILE --since TIME", safeText(req.GetName())))
 	}
 }
 
@@ -196,7 +197,7 @@ func (view *revokedView) subjectText(name string) string {
 
 // showInvited prints the identities that were evicted together with a client, and the invited identities that
 // remain valid.
-func (view *revokedView) showInvited(w io.Writer, name string) {
+func (e *env) showInvited(w io.Writer, view revokedView, name string) {
 	with := namesWhere(view.Revocations, func(r revocationView) (string, bool) {
 		return r.Kind + " " + safeText(r.Name), r.Name != name
 	})
@@ -204,7 +205,8 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
-		fmt.Fprintf(w, "\n%s has let these in, and they go on. Evict those that you do not trust, or all: `secgossip evict client %s --with-invited`\n", safeText(name), safeText(name))
+		fmt.Fprint(w, e.hint("\n{} has let these in, and they go on. Evict those that you do not trust, or all: {}\n",
+			safeText(name), problem.Here("secgossip evict client {1} --with-invited", safeText(name))))
 		writeTable(w, enrollmentRows(view.Invitees))
 	}
 	if len(view.UnrecordedIdentities) > 0 {

@@ -8,18 +8,20 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // A keeper revokes any name, because another keeper may have issued that name. After a typo, the intended
 // identity would stay valid. The functions in this file therefore warn of unknown names.
 
-const unknownNodeWarning = "no node %s has been a member here. " +
+const unknownNodeWarning = "no node {} has been a member here. " +
 	"If it enrolled and was never started, it is locked out now"
 
-// markUnknown records that the name is unknown. format is the warning, with a placeholder for the name.
-func (view *revokedView) markUnknown(format, name string) {
-	view.IsUnknown, view.unknownWarning = true, fmt.Sprintf(format, safeText(name))
+// markUnknown records that the name is unknown. In the warning, {} stands for the name and each command.
+func (view *revokedView) markUnknown(warning, name string, commands ...any) {
+	view.IsUnknown = true
+	view.unknownWarning = problem.Do(warning, append([]any{safeText(name)}, commands...)...)
 }
 
 // checkNodeName marks the view if the agent does not know the revoked host. It also checks the member list, because a
@@ -43,8 +45,9 @@ func (e *env) checkIssuedClient(view *revokedView, name string) {
 	}
 	tokens, err := home.IssuedTokens(dir, time.Now())
 	if err == nil && !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) }) {
-		view.markUnknown("%s is not in `secgossip pki list`, "+
-			"which lacks clients of other keepers and of earlier versions", name)
+		view.markUnknown("{} is not in {}, "+
+			"which lacks clients of other keepers and of earlier versions", name,
+			problem.Here("secgossip pki list"))
 	}
 }
 
@@ -61,7 +64,7 @@ func (s *session) hasRootBan(ctx context.Context, name string) bool {
 // warnOfName prints the warnings about an unknown name, and about a lifted ban of the root key.
 func (e *env) warnOfName(view revokedView, name string) {
 	if view.IsUnknown {
-		e.warn("check the name: " + view.unknownWarning)
+		e.warn("check the name: {}", view.unknownWarning)
 	}
 	switch view.SimilarName {
 	case "":
@@ -71,7 +74,7 @@ func (e *env) warnOfName(view revokedView, name string) {
 		e.warn(fmt.Sprintf("do you mean %s?", safeText(view.SimilarName)))
 	}
 	if view.LiftsRootBan {
-		e.warn(fmt.Sprintf("the root key had signed this ban. If the ban must stay, run "+
-			"`secgossip ban node %s --root-file FILE`", safeText(name)))
+		e.warn("the root key had signed this ban. If the ban must stay, run {}",
+			problem.Here("secgossip ban node {1} --root-file FILE", safeText(name)))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -50,11 +51,11 @@ var (
 
 // silentNodesError returns errNotReached with the names of the missing nodes and the hint next. It returns
 // nil if no node is missing.
-func silentNodesError(missing []string, next string) error {
+func silentNodesError(missing []string, next string, args ...any) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return &homedir.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
+	return problem.New(fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), next, args...)
 }
 
 // usageExitErrors are the local errors that result in exitUsage: the user must first fix the home or the
@@ -103,20 +104,18 @@ func isAnyOf(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
-// hintsOf returns the distinct hints of err and of the errors that it wraps, in the format of package shell. It
-// does not unwrap an error that has a Step method.
-func hintsOf(err error) (hints []string) {
+// hintsOf returns the distinct fixes of err and of the errors that it wraps. It does not unwrap an error that has a
+// Step method.
+func hintsOf(err error) (hints []problem.Fix) {
 	switch e := err.(type) {
 	case interface{ Step() string }:
-		if hint := e.Step(); hint != "" {
-			return []string{hint}
-		}
+		return []problem.Fix{problem.FixOf(err)}
 	case interface{ Unwrap() error }:
 		return hintsOf(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		for _, cause := range e.Unwrap() {
 			for _, hint := range hintsOf(cause) {
-				if !slices.Contains(hints, hint) {
+				if !slices.ContainsFunc(hints, hint.Equal) {
 					hints = append(hints, hint)
 				}
 			}
@@ -125,16 +124,19 @@ func hintsOf(err error) (hints []string) {
 	return hints
 }
 
-// hintOf returns the hints of err, one per line. For a permission error without a hint, it returns a general hint.
-func hintOf(err error) string {
-	if hints := hintsOf(err); len(hints) > 0 {
-		return strings.Join(hints, "\n")
+// hintOf returns the fixes of err, one per line. For a permission error without a fix, it returns a general fix.
+func hintOf(err error) problem.Fix {
+	if hint := problem.Join("\n", hintsOf(err)...); hint != nil {
+		return hint
 	}
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		return "make a client that may: `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+		return problem.Do("make a client that may: {} on a keeper, then {} here",
+			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
 	if exitCode(err) == exitForbidden {
-		return "your identity is in client/ of your home. To create another, run `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+		return problem.Do(
+			"your identity is in client/ of your home. To create another, run {} on a keeper, then {} here",
+			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
-	return ""
+	return nil
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -45,9 +46,9 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 		{"anything", errors.New("anything"), exitFailed},
 		{"wrong flag", fmt.Errorf("%w: x", errUsage), exitUsage},
 		{"not started", fmt.Errorf("%w: x", agent.ErrSetup), exitUsage},
-		{"no home", &homedir.Problem{Err: homedir.ErrMissing}, exitUsage},
-		{"agent that stays busy", &homedir.Problem{Err: errors.New("x"), Next: "y"}, exitFailed},
-		{"a home in the way", &homedir.Problem{Err: homedir.ErrExists}, exitFailed},
+		{"no home", &problem.Problem{Err: homedir.ErrMissing}, exitUsage},
+		{"agent that stays busy", problem.New(errors.New("x"), "y"), exitFailed},
+		{"a home in the way", &problem.Problem{Err: homedir.ErrExists}, exitFailed},
 		{"interrupted", homedir.ErrInterrupted, exitFailed},
 		{"unsafe file", fmt.Errorf("x: %w", keyring.ErrPermissions), exitUsage},
 		{"wrong passphrase", fmt.Errorf("x: %w", keyring.ErrWrongKey), exitUsage},
@@ -87,7 +88,7 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 			if (test.want == exitUnreachable || test.want == exitForbidden) && !isRemote(err) && !strings.Contains(err.Error(), s.addr) {
 				t.Errorf("%v: it does not name the agent's address", err)
 			}
-			if test.want == exitForbidden && hintOf(err) == "" {
+			if test.want == exitForbidden && hintOf(err).String() == "" {
 				t.Errorf("%v: no hint", err)
 			}
 			if strings.Contains(rpc.ErrorText(err), "https://") {
@@ -101,8 +102,8 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(homedir.Client)}
 	err := s.explainCallError(connect.NewError(connect.CodeUnavailable, "x").WithCause(fmt.Errorf("certificate %w", pki.ErrExpired)))
-	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(hintOf(err), "a keeper renews its certificate") {
-		t.Errorf("got %q, and then %q", err, hintOf(err))
+	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(hintOf(err).String(), "a keeper renews its certificate") {
+		t.Errorf("got %q, and then %q", err, hintOf(err).String())
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -156,7 +157,7 @@ func (s *session) runsOfHost(
 		runs, answered = hostRuns, true
 	})
 	if err == nil && !answered {
-		err = silentNodesError([]string{host}, "`secgossip members` shows whether it is alive")
+		err = silentNodesError([]string{host}, "{} shows whether it is alive", problem.Here("secgossip members"))
 	}
 	return runs, err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newForceLeaveCmd(e *env) *cobra.Command {
@@ -33,10 +33,8 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 func (e *env) forceLeave(ctx context.Context, s *session, node string, prune bool) error {
 	status, err := s.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) {
-		return &homedir.Problem{
-			Err:  errors.New(unknownMemberText(node, s.fetchMembers(ctx))),
-			Next: "`secgossip members` lists the members that the agent knows",
-		}
+		return problem.New(errors.New(unknownMemberText(node, s.fetchMembers(ctx))),
+			"{} lists the members that the agent knows", problem.Here("secgossip members"))
 	}
 	if err != nil {
 		return err

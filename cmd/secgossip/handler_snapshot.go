@@ -7,7 +7,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/snapshot"
 )
 
@@ -22,10 +22,9 @@ func (e *env) isHandlerWithoutClient() bool {
 }
 
 // errHandlerHasNoClient is returned if a handler without a client runs a command that must call the agent.
-var errHandlerHasNoClient = &homedir.Problem{
-	Err:  errors.New("this handler has no client: it can only ask for `members` and `info`"),
-	Next: "set `client` in the handler's settings",
-}
+var errHandlerHasNoClient = problem.New(
+	errors.New("this handler has no client: it can only ask for `members` and `info`"),
+	"set `client` in the handler's settings")
 
 // callAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the
 // responses come from the agent's snapshot.

@@ -69,12 +69,13 @@ func newHandlersCmd(e *env) *cobra.Command {
 				if len(unused) > 0 {
 					result["unused_files"] = unused
 				}
-				return e.printResult(result, e.withHints(func(w io.Writer) {
-					showHandlers(w, views, e.outputWidth())
+				return e.printResult(result, func(w io.Writer) {
+					e.showHandlers(w, views, e.outputWidth())
 					for _, file := range unused {
-						fmt.Fprintln(w, problem.JoinFix(safeText(file.Reason), safeText(file.Fix)))
+						fix := e.localizeHint(problem.ParseReleasedFix(safeText(file.Fix)))
+						fmt.Fprintln(w, problem.JoinFix(safeText(file.Reason), fix))
 					}
-				}))
+				})
 			})
 		},
 	}
@@ -104,7 +105,7 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 	return view
 }
 
-func showHandlers(w io.Writer, views []handlerView, width int) {
+func (e *env) showHandlers(w io.Writer, views []handlerView, width int) {
 	rows := [][]string{
 		{"NUMBER", "NAME", "FILTERS", "PROGRAM", "USER", "RUNS", "FAILURES", "DROPPED", "RUNNING", "WAITING", "LAST RUN", "STATE"},
 	}
@@ -140,8 +141,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 	}
 	for _, layers := range slices.Sorted(maps.Keys(missing)) {
-		fmt.Fprintf(w, "not enforced for handler %s: %s (`secgossip info` shows why)\n",
-			strings.Join(missing[layers], ", "), layers)
+		fmt.Fprint(w, e.hint("not enforced for handler {}: {} ({} shows why)\n", strings.Join(missing[layers], ", "),
+			layers, problem.Here("secgossip info")))
 	}
 }
 
@@ -208,7 +209,7 @@ func newRunsCmd(e *env) *cobra.Command {
 				if len(answer.GetRuns()) == 0 && req.Handler != nil {
 					if all, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest)); err == nil &&
 						int(handler) >= len(all.GetHandlers()) {
-						e.warn(fmt.Sprintf("there is no handler %d: `secgossip handlers` lists them", handler))
+						e.warn("there is no handler {}: {} lists them", handler, problem.Here("secgossip handlers"))
 					}
 				}
 				return e.printRuns(answer.GetRuns())
@@ -230,8 +231,8 @@ func (e *env) printRuns(runs []*secgossipv1.Run) error {
 			showRun(w, viewOfRun(r))
 		}
 		if len(runs) == 0 {
-			e.warn("no run is recorded. An agent keeps only the latest runs since its start; " +
-				"on that host, `other: journalctl -u secgossip` shows the output of earlier failures")
+			e.warn("no run is recorded. An agent keeps only the latest runs since its start; on that host, {} shows "+
+				"the output of earlier failures", problem.OnOther("journalctl -u secgossip"))
 		}
 	})
 }

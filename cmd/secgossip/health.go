@@ -153,7 +153,8 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	}
 	heldBack := a.info.GetSections()["held_back"].GetValues()
 	for _, what := range slices.Sorted(maps.Keys(heldBack)) {
-		v.HeldBack = append(v.HeldBack, doctor.NewFinding("", problem.HeldBack.New(what, heldBack[what])))
+		held := problem.HeldBack.New(what, problem.ParseReleasedFix(heldBack[what]))
+		v.HeldBack = append(v.HeldBack, doctor.NewFinding("", held))
 	}
 	for _, p := range a.problems {
 		v.addProblem(p)
@@ -171,7 +172,7 @@ func codeOf(p *secgossipv1.Problem) string {
 func (v *healthView) addProblem(p *secgossipv1.Problem) {
 	w := doctor.Finding{
 		Code:        codeOf(p),
-		Description: p.GetWhat(), NextStep: problem.AddHostLabels(p.GetNext(), p.GetCommands()),
+		Description: p.GetWhat(), NextStep: p.GetNext(), Fix: problem.ParseAgentFix(p.GetNext(), p.GetCommands()),
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), Kind: p.GetKind(), IsUnanswered: p.GetUnanswered(),
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {

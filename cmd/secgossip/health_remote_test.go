@@ -21,11 +21,12 @@ func TestFixesForTheHostOfTheAgentNameItOnALaptop(t *testing.T) {
 		{code: problem.RootOnHost.Code, nodes: []string{"web-2"}, next: "on web-2: move it", want: "on web-2: move it"},
 	} {
 		p := &secgossipv1.Problem{Code: test.code, Nodes: test.nodes}
-		p.Next, p.Commands = problem.ParseLabeledHint(test.next)
+		p.Next = problem.ParseReleasedFix(test.next).String()
+		p.Commands = problem.HostsOf(problem.Problem{Next: test.next})
 		nameHostInFixes([]*secgossipv1.Problem{p}, "web-1")
 		var view healthView
 		view.addProblem(p)
-		if got := laptop.localizeHint(view.Warnings[0].NextStep); got != test.want {
+		if got := laptop.localizeHint(view.Warnings[0].Fix); got != test.want {
 			t.Errorf("%s: got %q, want %q", test.next, got, test.want)
 		}
 	}

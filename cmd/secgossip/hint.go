@@ -1,9 +1,7 @@
 package main
 
 import (
-	"io"
 	"slices"
-	"strings"
 
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
@@ -12,10 +10,10 @@ import (
 // commandsWithoutCalls are the commands that do not use --rpc-addr to call an agent.
 var commandsWithoutCalls = []string{"agent", "init", "enroll"}
 
-// localizeHint formats a hint for the user. It adds the user's --home and --rpc-addr flags to the commands
+// localizeHint formats a fix for the user. It adds the user's --home and --rpc-addr flags to the commands
 // for this host, so that the user can paste them.
-func (e *env) localizeHint(written string) string {
-	return problem.AddFlagsToLocalCommands(written, func(command string) (flags string) {
+func (e *env) localizeHint(fix problem.Fix) string {
+	return fix.Format(func(command string) (flags string) {
 		if e.homeDir != "" {
 			flags = "--home " + shell.Quote(e.homeDir) + " "
 		}
@@ -26,11 +24,5 @@ func (e *env) localizeHint(written string) string {
 	})
 }
 
-// withHints wraps a print function, so that its output passes through localizeHint.
-func (e *env) withHints(text func(io.Writer)) func(io.Writer) {
-	return func(w io.Writer) {
-		var printed strings.Builder
-		text(&printed)
-		io.WriteString(w, e.localizeHint(printed.String()))
-	}
-}
+// hint is like localizeHint, with the arguments of problem.Do.
+func (e *env) hint(text string, args ...any) string { return e.localizeHint(problem.Do(text, args...)) }

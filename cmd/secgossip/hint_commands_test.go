@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io"
 	"io/fs"
 	"os"
@@ -26,14 +27,18 @@ var (
 	commandEnd = regexp.MustCompile(` (\||&&|<|>|#| ).*|\)$`)
 	// situationError matches the usage errors that the situation of the test causes, and not the command line.
 	situationError = regexp.MustCompile(`FILE/home|no terminal|only a handler`)
-	formatVerb     = regexp.MustCompile(`%(\[\d\])?[a-z]`)
+	// commandFunction matches the functions of package problem that return a command.
+	commandFunction = regexp.MustCompile(`^(problem\.)?(Here|OnKeeper|OnRoot|OnOther)$`)
+	placeholder     = regexp.MustCompile(`\{\d\}`)
+	formatVerb      = regexp.MustCompile(`%(\[\d\])?[a-z]`)
 )
 
 // sampleValues replaces the placeholders that need a certain format.
 var sampleValues = strings.NewReplacer(
+	"NEW-NAME", "web-2", "--hosts %s", "--hosts 2",
 	"GRANT", "monitor", "evict ID", "evict invitation.0123456789abcdef", "TIME", "24h", "CLUSTER", "demo", "NAME", "web-1", "NODE", "web-1", "--event %s", "--event "+sampleEventID,
 	"outcome %s", "outcome "+sampleEventID, "--wait %s", "--wait "+sampleEventID, "%s %s --root-file", "ban %s --root-file",
-	"%s %[1]s --client", "evict %s --client", "ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
+	"%s %s --client", "evict %s --client", "ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
 )
 
 const sampleEventID = "6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7"
@@ -48,6 +53,8 @@ func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
 	if err := os.WriteFile("FILE", []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	delete(commands, "init") // fixes only mention these two, as the source of a passphrase or a file
+	delete(commands, "backup")
 	for line, place := range commands {
 		args := strings.Fields(formatVerb.ReplaceAllString(sampleValues.Replace(line), "web-1"))
 		if args[0] == "--home" {
@@ -83,6 +90,10 @@ func findPrintedCommands(t *testing.T, module string) map[string]token.Position 
 				return false
 			}
 			text, isText := textOfExpression(node)
+			if call, ok := node.(*ast.CallExpr); ok && commandFunction.MatchString(types.ExprString(call.Fun)) {
+				text, _ = textOfExpression(call.Args[0])
+				text = "`" + placeholder.ReplaceAllString(text, "%s") + "`"
+			}
 			for _, found := range printedCommand.FindAllStringSubmatch(text, -1) {
 				if !slices.Contains(mentionVerbs, found[2]) {
 					commands[commandEnd.ReplaceAllString(found[1]+found[3], "")] = files.Position(node.Pos())

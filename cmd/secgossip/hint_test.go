@@ -23,11 +23,11 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 		"set the clock": "set the clock",
 		"on that host, `other: secgossip handlers`\n`secgossip members`": "on that host, `secgossip handlers`\n`" + call + "members`",
 	} {
-		if got := e.localizeHint(written); got != want {
+		fix := problem.ParseReleasedFix(written)
+		if got := e.localizeHint(fix); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		plain, _ := problem.ParseLabeledHint(written)
-		if got := new(env).localizeHint(written); got != plain {
+		if got := new(env).localizeHint(fix); got != fix.String() {
 			t.Errorf("nothing was typed, and %q became %q", written, got)
 		}
 	}
@@ -39,12 +39,12 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	e := &env{homeDir: "x"}
 	const next = "on a keeper, `secgossip invite web-2`; here, `secgossip enroll`"
 	for want, commands := range map[string]map[string]string{
-		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": problem.HostLabelKeeper, "enroll": ""},
+		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": "keeper", "enroll": ""},
 		next: nil,
 	} {
 		var v healthView
 		v.addProblem(&secgossipv1.Problem{Next: next, Commands: commands})
-		if got := e.localizeHint(v.Warnings[0].NextStep); got != want || problem.PlainHint(v.Warnings[0].NextStep) != next {
+		if got := e.localizeHint(v.Warnings[0].Fix); got != want || v.Warnings[0].NextStep != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

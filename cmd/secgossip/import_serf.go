@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
@@ -77,10 +77,9 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 	if out == "" {
 		view.File = filepath.Join(home.ConfigDir(), "serf.yaml")
 		if node == "" {
-			return &homedir.Problem{
-				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, home),
-				Next: "first run `secgossip init --cluster NAME --node NAME` or `secgossip enroll`, or write to a file with --out",
-			}
+			return problem.New(fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, home),
+				"first run {} or {}, or write to a file with --out",
+				problem.Here("secgossip init --cluster NAME --node NAME"), problem.Here("secgossip enroll"))
 		}
 		if err := os.MkdirAll(home.ConfigDir(), 0o755); err != nil {
 			return err
@@ -106,9 +105,7 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 func writeNewFile(path, text string, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %s exists", errUsage, path), Next: "remove it first, or name another",
-		}
+		return problem.New(fmt.Errorf("%w: %s exists", errUsage, path), "remove it first, or name another")
 	}
 	if err != nil {
 		return err

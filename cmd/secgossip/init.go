@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -65,7 +66,7 @@ func newInitCmd(e *env) *cobra.Command {
 				return err
 			}
 			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(home)},
-				e.withHints(func(w io.Writer) {
+				func(w io.Writer) {
 					fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n",
 						cluster, node, home)
 					if passphrase.fileToCreate != "" {
@@ -79,9 +80,12 @@ func newInitCmd(e *env) *cobra.Command {
 						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
 					}
 					fmt.Fprintln(w, agent.startText(home))
-					fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
-					fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
-				}))
+					fmt.Fprint(w, e.hint("Then add another host: {} prints a line to paste there, into {}.\n\n",
+						problem.Here("secgossip invite NAME"), problem.OnOther("secgossip enroll")))
+					fmt.Fprint(w, e.hint("Then move the root's key to a backup: {}. Keep FILE and its passphrase "+
+						"elsewhere: both together bring the cluster back.\n",
+						problem.Here("secgossip pki move-root FILE")))
+				})
 		}),
 	}
 	flags := cmd.Flags()

@@ -11,6 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -81,11 +82,11 @@ func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView
 }
 
 // showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
-func showClosedInvitations(w io.Writer, closed []openInvitationView) {
+func (e *env) showClosedInvitations(w io.Writer, closed []openInvitationView) {
 	for _, invitation := range closed {
-		fmt.Fprintf(w, "\n%s for %s is closed, because %s.\n  For a new one, run `%s`\n",
-			safeText(invitation.ID), safeText(invitation.Name),
-			safeText(invitation.ClosedReason), safeText(invitation.Replacement))
+		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  For a new one, run {}\n", safeText(invitation.ID),
+			safeText(invitation.Name), safeText(invitation.ClosedReason),
+			problem.Here(safeText(invitation.Replacement))))
 	}
 }
 
@@ -99,7 +100,7 @@ func (e *env) listInvitations(ctx context.Context, s *session) error {
 	views := convertAll(answer.GetInvitations(), viewOfInvitation)
 	closed := convertAll(answer.GetClosed(), viewOfInvitation)
 	return e.printResult(map[string][]openInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {
-		defer showClosedInvitations(w, closed)
+		defer e.showClosedInvitations(w, closed)
 		if len(views) == 0 {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return

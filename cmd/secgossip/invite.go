@@ -52,7 +52,8 @@ func newInviteCmd(e *env) *cobra.Command {
 			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && len(grants) > 0 {
 				client, args = true, args[1:]
 			} else if isKind {
-				e.warn("this invites a host that is called client, too. To invite a client, list its permissions with --grant")
+				e.warn("this invites a host that is called client, too. To invite a client, list its permissions with " +
+					"--grant")
 			}
 			if err := checkValidity(valid, client); err != nil {
 				return err
@@ -108,10 +109,8 @@ func parseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 	}
 	for _, client := range clients {
 		if err := rpcauth.CheckTokenSize(client, grants); err != nil {
-			return nil, &homedir.Problem{
-				Err:  fmt.Errorf("%w: --grant: %w", errUsage, err),
-				Next: "replace several names by a glob, as in --grant 'event:deploy-*'",
-			}
+			return nil, problem.New(fmt.Errorf("%w: --grant: %w", errUsage, err),
+				"replace several names by a glob, as in --grant 'event:deploy-*'")
 		}
 	}
 	return grants, nil
@@ -240,7 +239,7 @@ type refusals []refusal
 type refusal struct {
 	names  []string
 	reason string
-	hint   string
+	hint   problem.Fix
 }
 
 func (r *refusals) add(err error, names ...pki.Name) {
@@ -258,9 +257,8 @@ func (r *refusals) add(err error, names ...pki.Name) {
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
 	return errors.Join(convertAll(r, func(entry refusal) error {
-		return &homedir.Problem{
-			Err: fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason), Next: entry.hint,
-		}
+		return problem.New(fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason),
+			"{}", entry.hint)
 	})...)
 }
 
@@ -291,10 +289,8 @@ func explainInvite(err error) error {
 	case status == connect.CodeInvalidArgument && rpc.HasProblem(err, problem.OldAgentForHosts):
 		return problem.OldAgentForHosts.Explain(err)
 	case status == connect.CodeUnimplemented:
-		return &homedir.Problem{
-			Err:  err,
-			Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`",
-		}
+		return problem.OldAgent.Wrap(err, "that agent is older than this command: upgrade it, or use {}",
+			problem.Here("secgossip pki issue node NAME --out DIR"))
 	}
 	return err
 }

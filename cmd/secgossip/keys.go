@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newKeysCmd(e *env) *cobra.Command {
@@ -114,10 +114,8 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return errors.New("the agent ended the rotation without a result")
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
-			return &homedir.Problem{
-				Err:  err,
-				Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running",
-			}
+			return problem.NotKeeper.Wrap(err,
+				"call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running")
 		}
 		if err != nil {
 			return err
@@ -136,13 +134,13 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 	if !req.GetDryRun() {
 		e.recordChange("epoch %d was %s", view.Epoch, rotationStepVerb(req.GetStep()))
 	}
-	err = e.printResult(view, e.withHints(func(w io.Writer) {
-		describeRotation(w, view, req)
+	err = e.printResult(view, func(w io.Writer) {
+		e.describeRotation(w, view, req)
 		for _, name := range view.MissingNodes {
 			progress.markNotReached(safeText(name))
 		}
 		writeTable(w, progress.rows())
-	}))
+	})
 	return cmp.Or(err, silentNodesError(view.MissingNodes,
 		"no action needed: nodes that come back fetch the key from the first member they meet"))
 }
@@ -164,14 +162,14 @@ func rotationStepVerb(step secgossipv1.RotationStep) string {
 	return "put into use"
 }
 
-func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysRequest) {
+func (e *env) describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysRequest) {
 	took := fmt.Sprintf("on %d nodes after %d ms", v.UsingCount, v.DurationMS)
 	switch {
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
-		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n",
-			v.Epoch, safeText(v.Fingerprint), took)
+		fmt.Fprint(w, e.hint("Epoch {} ({}) is installed {}; activate it with {}.\n", v.Epoch, safeText(v.Fingerprint),
+			took, problem.Here("secgossip keys use")))
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
 		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
 	case v.IsRemoved:

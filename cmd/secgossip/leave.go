@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -29,7 +29,9 @@ func newLeaveCmd(e *env) *cobra.Command {
 					e.printText("Graceful leave complete")
 				}
 				return cmp.Or(e.printJSON(map[string]bool{"leaving": true}),
-					silentNodesError(unreached, "the agent has stopped, and other hosts count it as failed: run `other: secgossip force-leave NODE` on a host with a client"))
+					silentNodesError(unreached,
+						"the agent has stopped, and other hosts count it as failed: run {} on a host with a client",
+						problem.OnOther("secgossip force-leave NODE")))
 			})
 		},
 	}
@@ -74,9 +76,6 @@ func (s *session) explainLeave(err error) error {
 	if s.operator != nil || connect.CodeOf(err) != connect.CodePermissionDenied {
 		return err
 	}
-	return &homedir.Problem{
-		Err: err,
-		Next: "run this as root, or use a client with the grant node:leave. If the agent has an earlier version, " +
-			"stop it, and run `other: secgossip force-leave NODE` on a host with a client",
-	}
+	return problem.New(err, "run this as root, or use a client with the grant node:leave. If the agent has an earlier "+
+		"version, stop it, and run {} on a host with a client", problem.OnOther("secgossip force-leave NODE"))
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newManCmd() *cobra.Command {
@@ -21,7 +21,7 @@ func newManCmd() *cobra.Command {
 		Hidden:  true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
-				return &homedir.Problem{Err: err, Next: "name a folder that is there and that you may write to"}
+				return problem.New(err, "name a folder that is there and that you may write to")
 			}
 			return nil
 		},

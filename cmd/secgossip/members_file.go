@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // updateListFile writes text to the file of `members --write` if the content differs, and then runs the shell
@@ -91,10 +91,8 @@ func followOwnLinks(path string) (string, error) {
 			return path, nil
 		}
 		if user, _, ok := disk.Owner(info); ok && user != 0 && user != os.Geteuid() {
-			return "", &homedir.Problem{
-				Err:  fmt.Errorf("%s is a symbolic link that belongs to user %d", path, user),
-				Next: "pass the target of the link to --write",
-			}
+			return "", problem.New(fmt.Errorf("%s is a symbolic link that belongs to user %d", path, user),
+				"pass the target of the link to --write")
 		}
 		target, err := os.Readlink(path)
 		if err != nil {

@@ -109,8 +109,8 @@ func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string)
 	}
 	e.warnOfUnusedFiles(search)
 	if similar := search.findSimilarName(); similar != "" {
-		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s? `secgossip unset %[1]s` removes this value",
-			name, safeText(similar)))
+		e.warn("no host has a handler for {}. Do you mean {}? {} removes this value", name, safeText(similar),
+			problem.Here("secgossip unset {1}", name))
 	}
 }
 
@@ -119,8 +119,7 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	hostsByText := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		for _, file := range search[node].GetUnusedFiles() {
-			fix := problem.AddHostLabels(safeText(file.GetFix()), nil) // omit local flags: the fix is for other hosts
-			text := safeText(file.GetReason()) + "; fix there: " + fix
+			text := safeText(file.GetReason()) + "; fix there: " + safeText(file.GetFix())
 			hostsByText[text] = append(hostsByText[text], safeText(node))
 		}
 	}

@@ -16,8 +16,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -51,7 +51,8 @@ func newOutcomeCmd(e *env) *cobra.Command {
 					return s.explainCallError(err)
 				}
 				if !slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h != hostOutcome{Node: h.Node} }) {
-					e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was coalesced, or no handler matches it")
+					e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was " +
+						"coalesced, or no handler matches it")
 				}
 				view := map[string]any{"hosts": hosts, "missing": append([]string{}, missing...)}
 				err = e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(hosts)) })
@@ -154,10 +155,8 @@ func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 // would not forward the built-in query.
 func checkVersions(minor int, members []memberView) error {
 	if older := membersOlderThan(minor, members); len(older) > 0 {
-		return &homedir.Problem{
-			Err:  errors.New("some hosts have an older version, which does not support this query"),
-			Next: "upgrade secgossip on " + strings.Join(older, ", "),
-		}
+		return problem.OldAgent.Wrap(errors.New("some hosts have an older version, which does not support this query"),
+			"upgrade secgossip on {}", strings.Join(older, ", "))
 	}
 	return nil
 }
@@ -189,7 +188,7 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	}
 	var problems hostProblems
 	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
-		fmt.Sprintf("see what they wrote: on that host, `other: secgossip handlers runs --event %s`", id))
+		"see what they wrote: on that host, {}", problem.OnOther("secgossip handlers runs --event {1}", id))
 	problems.add("handlers did not run on %s: too many events waited for them, its client was evicted, "+
 		"or a later event or value replaced it",
 		where(func(h hostOutcome) bool { return h.DroppedCount > 0 }),
@@ -211,12 +210,16 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 }
 
 // hostProblems collects the problems of an event, each with its hosts and a hint.
-type hostProblems struct{ texts, hints []string }
+type hostProblems struct {
+	texts []string
+	hints []problem.Fix
+}
 
 // add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node names.
-func (p *hostProblems) add(text string, nodes []string, next string) bool {
+func (p *hostProblems) add(text string, nodes []string, next string, args ...any) bool {
 	if len(nodes) > 0 {
-		p.texts, p.hints = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", "))), append(p.hints, next)
+		p.texts = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", ")))
+		p.hints = append(p.hints, problem.Do(next, args...))
 	}
 	return len(nodes) > 0
 }
@@ -227,5 +230,5 @@ func (p *hostProblems) asError(kind error) error {
 	if kind != nil {
 		err = fmt.Errorf("%w: %w", kind, err)
 	}
-	return &homedir.Problem{Err: err, Next: strings.Join(p.hints, "\n")}
+	return problem.New(err, "{}", problem.Join("\n", p.hints...))
 }

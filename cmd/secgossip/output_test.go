@@ -15,7 +15,7 @@ func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
 		e := &env{stdout: &out}
-		showHandlers(&out, []handlerView{{Name: text, User: text, Filters: []string{text}, Program: text, DegradedReason: text, MissingLayers: []string{text}}}, 0)
+		new(env).showHandlers(&out, []handlerView{{Name: text, User: text, Filters: []string{text}, Program: text, DegradedReason: text, MissingLayers: []string{text}}}, 0)
 		heads := 3 // the heading, the handler and the missing layers
 		showReload(&out, []reloadRow{{"handler added", []string{text}}})
 		heads++

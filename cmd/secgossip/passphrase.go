@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -90,10 +91,8 @@ func (e *env) readNewPassphrase(ctx context.Context, file, prompt string) ([]byt
 func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) {
 	fd, ok := terminalOf(e.stdin)
 	if !ok {
-		return nil, &homedir.Problem{
-			Err:  fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),
-			Next: "use --passphrase-file FILE, or --passphrase-file - to read from stdin",
-		}
+		return nil, problem.New(fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),
+			"use --passphrase-file FILE, or --passphrase-file - to read from stdin")
 	}
 	e.hasAskedSecret = true
 	before, err := term.GetState(fd)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // randomPassphraseSize is the number of random bytes in a generated passphrase.
@@ -50,11 +51,9 @@ func (n *newPassphraseFlags) checkFlags(home homedir.Home) error {
 	case n.fileToCreate == "-":
 		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
 	case isInFolder(n.fileToCreate, string(home)):
-		return &homedir.Problem{
-			Err: fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys",
-				errUsage, n.fileToCreate),
-			Next: "name a file outside " + string(home),
-		}
+		return problem.New(
+			fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", errUsage, n.fileToCreate),
+			"name a file outside {}", string(home))
 	}
 	return nil
 }
@@ -93,10 +92,8 @@ func (e *env) createPassphraseFile(path string) error {
 		e.warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
 	case err != nil:
 		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: cannot create the passphrase file %q: %w", errUsage, path, cause),
-			Next: "name a file in a folder that exists, is writable and has free space",
-		}
+		return problem.New(fmt.Errorf("%w: cannot create the passphrase file %q: %w", errUsage, path, cause),
+			"name a file in a folder that exists, is writable and has free space")
 	}
 	return nil
 }

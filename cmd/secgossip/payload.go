@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // acceptPayloadArgument gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
@@ -90,11 +90,9 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 	if literal {
 		args = args[1:]
 	}
-	either := &homedir.Problem{
-		Err: fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", errUsage, first, name),
-		Next: fmt.Sprintf("put flags before the name, and -- before a payload that begins with a dash: `%s %s -- %s`",
-			cmd.CommandPath(), name, first),
-	}
+	either := problem.New(fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", errUsage, first, name),
+		"put flags before the name, and -- before a payload that begins with a dash: {}",
+		problem.Here(cmd.CommandPath()+" {1} -- {2}", name, first))
 	special := flag != nil && flag.Name != "help" && cmd.InheritedFlags().Lookup(flag.Name) == nil
 	if special && takesNextArg(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) ||
 		len(args) == 1 && first == "--" {

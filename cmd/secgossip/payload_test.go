@@ -87,8 +87,8 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 			if exitCode(err) != exitUsage {
 				t.Errorf("%s: exit code %d", line, exitCode(err))
 			}
-			if strings.HasSuffix(line, "--wait") && !strings.Contains(hintOf(err), "`secgossip event run -- --wait`") {
-				t.Errorf("%s: the hint is %q", line, hintOf(err))
+			if strings.HasSuffix(line, "--wait") && !strings.Contains(hintOf(err).String(), "`secgossip event run -- --wait`") {
+				t.Errorf("%s: the hint is %q", line, hintOf(err).String())
 			}
 		}
 		if got != want {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -181,8 +182,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 				return err
 			}
 			if !former.IsZero() {
-				e.warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only by their tokens: evict the older client, or use another name",
-					order.Name, formatDate(former)))
+				e.warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only "+
+					"by their tokens: evict the older client, or use another name", order.Name, formatDate(former)))
 			}
 			if out == stdoutPath {
 				return nil
@@ -208,7 +209,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 
 // warnOfUnlistedClient warns that a new client could not be recorded for `pki list`.
 func (e *env) warnOfUnlistedClient(err error) {
-	e.warn(fmt.Sprintf("`secgossip pki list` will not show this client: %v", err))
+	e.warn("{} will not show this client: {}", problem.Here("secgossip pki list"), err)
 }
 
 func requireOutFlag(out string) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -81,10 +82,8 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
 		if !info.Mode().IsRegular() {
-			return nil, &homedir.Problem{
-				Err:  fmt.Errorf("%w: %q is not a file", errUsage, name),
-				Next: "name a file in it, such as node/node.crt or client/token",
-			}
+			return nil, problem.New(fmt.Errorf("%w: %q is not a file", errUsage, name),
+				"name a file in it, such as node/node.crt or client/token")
 		}
 		file, err := os.Open(name)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // stdoutPath is the value of --out that writes the new home to stdout, for `secgossip enroll`.
@@ -25,10 +26,8 @@ func (e *env) checkOutFlag(out string) error {
 	case e.json:
 		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", errUsage)
 	case isTerminal:
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", errUsage),
-			Next: "nothing was issued; add a pipe, such as: | ssh root@HOST secgossip enroll --start",
-		}
+		return problem.New(fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", errUsage),
+			"nothing was issued; add a pipe, such as: | ssh root@HOST secgossip enroll --start")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -94,10 +95,9 @@ func (r *rootRotation) checkPassphraseFlags(home homedir.Home) error {
 	old, oldErr := os.Stat(r.passphraseFile)
 	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
 	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.passphraseFile),
-			Next: "name a new file",
-		}
+		return problem.New(
+			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.passphraseFile),
+			"name a new file")
 	}
 	return r.newPassphrase.checkFlags(home)
 }
@@ -176,7 +176,8 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 		}
 		if len(missing) > 0 {
 			return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing,
-				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME; they then follow later"))
+				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME; they "+
+					"then follow later"))
 		}
 	}
 	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
@@ -273,11 +274,10 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 		}
 	}
 	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
-		return nil, &homedir.Problem{
-			Err: fmt.Errorf("some hosts have an older version, which cannot follow another root: %s",
-				strings.Join(older, ", ")),
-			Next: "upgrade secgossip there; or, if they are gone for good, run `secgossip evict NAME` for each. Nothing was changed",
-		}
+		return nil, problem.OldAgent.Wrap(fmt.Errorf(
+			"some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
+			"upgrade secgossip there; or, if they are gone for good, run {} for each. Nothing was changed",
+			problem.Here("secgossip evict NAME"))
 	}
 	mayBeProgram, isReached := make(map[string]bool), make(map[string]bool)
 	for _, m := range answer.GetMembers() {

@@ -13,8 +13,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -150,15 +150,16 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 // there are no such hosts.
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
-		return silentNodesError(missing,
-			"`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
+		return silentNodesError(missing, "{} shows their status; a longer --timeout, or --relay-factor, may reach them",
+			problem.Here("secgossip members"))
 	}
 	nodes := convertAll(unanswered, func(unanswered unansweredView) string { return safeText(unanswered.Node) })
 	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)
 	}
-	return &homedir.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows the results"}
+	return problem.New(err, "a longer --timeout gives their handlers more time; on these hosts, {} shows the results",
+		problem.OnOther("secgossip handlers runs"))
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
@@ -187,7 +188,9 @@ func (e *env) askWithWarnings(
 }
 
 // warn prints a warning on stderr.
-func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localizeHint(text)) }
+func (e *env) warn(text string, args ...any) {
+	fmt.Fprintln(e.stderr, "secgossip: "+e.hint(text, args...))
+}
 
 func newRespondCmd(e *env) *cobra.Command {
 	return acceptPayloadArgument(&cobra.Command{

@@ -8,6 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -75,6 +76,6 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	for _, name := range missing {
 		e.printText("\t%s", safeText(name))
 	}
-	return silentNodesError(missing,
-		"`secgossip members` shows whether they failed meanwhile, and by which path packets get to them")
+	return silentNodesError(missing, "{} shows whether they failed meanwhile, and by which path packets get to them",
+		problem.Here("secgossip members"))
 }

@@ -122,8 +122,9 @@ func (r restoredSettings) compareSettings(
 // writeComparison prints the missing settings. If m is nil, it prints the commands for a comparison by hand.
 func (m *missingSettings) writeComparison(w io.Writer) {
 	if m == nil {
-		fmt.Fprint(w, "Later settings are missing. Before you start the agent, compare on another host: `other: secgossip handlers` shows the handlers there,\n"+
-			"and `other: secgossip members` shows the last tags of this host.\n")
+		fmt.Fprint(w, "Later settings are missing. Before you start the agent, compare on another host: "+
+			"`secgossip handlers` shows the handlers there,\n"+
+			"and `secgossip members` shows the last tags of this host.\n")
 	} else {
 		fmt.Fprintf(w,
 			"In comparison with %s, it lacks:\n  handlers for: %s\n  tags of that host: %s\n  its own last tags: %s\n",

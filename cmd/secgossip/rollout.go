@@ -14,7 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -118,8 +118,9 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	off := namesWhere(results, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateOff })
 	switch {
 	case errors.Is(err, client.ErrRolloutStopped):
-		next := append(stepHints(rollout, printedNodes, "--wait=done:20m"), "the other hosts keep their state")
-		return &homedir.Problem{Err: err, Next: strings.Join(next, "\n")}
+		next := append(stepHints(rollout, printedNodes, "--wait=done:20m"), problem.Do(
+			"the other hosts keep their state"))
+		return problem.New(err, "{}", problem.Join("\n", next...))
 	case err != nil:
 		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
 	case len(results) == 0:
@@ -131,21 +132,22 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 }
 
 // stepHints returns advice for the hosts that have stopped a rollout. longerWait is the flag that extends a step.
-func stepHints(r client.Rollout, printedNodes []string, longerWait string) (hints []string) {
+func stepHints(r client.Rollout, printedNodes []string, longerWait string) (hints []problem.Fix) {
 	for _, h := range r.Hosts {
 		switch h.State {
 		case client.StateFailed:
-			const hint = "on that host, `other: secgossip handlers runs --event %s` shows the output"
 			if !slices.Contains(printedNodes, h.Node) {
-				hints = append(hints, fmt.Sprintf(hint, h.EventID))
+				hints = append(hints, problem.Do("on that host, {} shows the output",
+					problem.OnOther("secgossip handlers runs --event {1}", h.EventID)))
 			}
 		case client.StateRunning:
-			hints = append(hints, fmt.Sprintf("the run goes on, unless its host has failed; if it needs more time, use %s", longerWait))
+			hints = append(hints, problem.Do(
+				"the run goes on, unless its host has failed; if it needs more time, use {}", longerWait))
 		case client.StateNotReceived:
-			hints = append(hints, "a host that is back before the event of its step expires runs it then")
+			hints = append(hints, problem.Do("a host that is back before the event of its step expires runs it then"))
 		}
 	}
-	return slices.Compact(hints)
+	return slices.CompactFunc(hints, problem.Fix.Equal)
 }
 
 // setRolling runs `set --rolling`.
@@ -204,16 +206,17 @@ func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout
 	next := stepHints(r, printedNodes, "--timeout 20m")
 	present := newValueView(r.Value)
 	if present == nil {
-		next = append(next, fmt.Sprintf("to go back, run `secgossip set --wait %s EARLIER-TEXT`", req.Name))
-		return &homedir.Problem{Err: fmt.Errorf("%w; %s has no value", err, req.Name), Next: strings.Join(next, "\n")}
+		next = append(next, problem.Do("to go back, run {}",
+			problem.Here("secgossip set --wait {1} EARLIER-TEXT", req.Name)))
+		return problem.New(fmt.Errorf("%w; %s has no value", err, req.Name), "{}", problem.Join("\n", next...))
 	}
 	verb := "is still"
 	if errors.Is(err, client.ErrRolloutOvertaken) {
-		verb, next = "is", []string{fmt.Sprintf("`secgossip get --wait %s` checks that all hosts run it", req.Name)}
+		verb, next = "is", []problem.Fix{problem.Do("{} checks that all hosts run it",
+			problem.Here("secgossip get --wait {1}", req.Name))}
 	} else {
-		next = append(next, fmt.Sprintf("to go back, run `%s`", present.setCommand("--wait")))
+		next = append(next, problem.Do("to go back, run {}", problem.Here(present.setCommand("--wait"))))
 	}
-	return &homedir.Problem{
-		Err: fmt.Errorf("%w; %s %s %s", err, req.Name, verb, safeText(present.Value)), Next: strings.Join(next, "\n"),
-	}
+	return problem.New(fmt.Errorf("%w; %s %s %s", err, req.Name, verb, safeText(present.Value)),
+		"{}", problem.Join("\n", next...))
 }

@@ -137,8 +137,8 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	err = agent.Run(release(), home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
 		fmt.Fprintf(log, "==> %s\n", safeLines(rpc.ErrorText(err)))
-		if hint := hintOf(err); hint != "" {
-			e.warn("hint: " + safeLines(hint))
+		if hint := hintOf(err); hint != nil {
+			e.warn("hint: " + safeLines(e.localizeHint(hint)))
 		}
 	}
 	if err != nil || hasSkippedLeave.Load() {

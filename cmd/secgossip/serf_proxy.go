@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/host/errno"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/serf/proxy"
@@ -51,7 +51,7 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			defer s.Close()
 			explain := func(err error) string {
 				err = s.explainCallError(err)
-				if hint := hintOf(err); hint != "" {
+				if hint := hintOf(err); hint != nil {
 					return rpc.ErrorText(err) + "; " + e.localizeHint(hint)
 				}
 				return rpc.ErrorText(err)
@@ -65,9 +65,7 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			case errors.Is(err, proxy.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, errno.AddrInUse):
-				return &homedir.Problem{
-					Err: err, Next: "choose another port with --listen. The agent uses 7373 by default",
-				}
+				return problem.New(err, "choose another port with --listen. The agent uses 7373 by default")
 			case err != nil:
 				return err
 			}

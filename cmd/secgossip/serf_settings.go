@@ -7,7 +7,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
@@ -30,7 +29,7 @@ func (e *env) settingsOfSerf(home homedir.Home) (settings.Values, error) {
 func (e *env) translateSerfSettings(serfConfig config.Config, home homedir.Home) (settings.Values, error) {
 	translated, err := settings.FromSerf(serfConfig, config.Host{Node: nodeOf(home), Open: settings.ReadTrusted})
 	for _, remark := range translated.Remarks {
-		e.warn(fmt.Sprintf("%s: %s", remark.Setting, problem.AddHostLabels(remark.NextStep, nil)))
+		e.warn(fmt.Sprintf("%s: %s", remark.Setting, remark.NextStep))
 	}
 	return translated.Values, err
 }

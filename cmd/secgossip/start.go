@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -69,11 +70,9 @@ func createWritable(path string) error {
 	}
 	// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
 	if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
-		return &homedir.Problem{
-			Err: fmt.Errorf("this host is set up, but %q was not created: %w: %s",
-				path, err, strings.TrimSpace(string(out))),
-			Next: "create the folder, or correct handler-writable in config.yaml; then start the agent",
-		}
+		return problem.New(fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err,
+			strings.TrimSpace(string(out))),
+			"create the folder, or correct handler-writable in config.yaml; then start the agent")
 	}
 	return nil
 }
@@ -92,23 +91,23 @@ func (a *agentSetup) checkStartable(home homedir.Home) error {
 	if !a.isService || isRoot && hasService(home) {
 		return nil
 	}
-	return &homedir.Problem{
-		Err:  fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, home),
-		Next: "nothing was created. " + startHint(isServiceInstalled(), isRoot),
-	}
+	return problem.New(
+		fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, home),
+		"nothing was created. {}", startHint(isServiceInstalled(), isRoot))
 }
 
 // startHint returns the next step after --start was refused.
-func startHint(isInstalled, isRoot bool) string {
+func startHint(isInstalled, isRoot bool) problem.Fix {
 	switch {
 	case !isInstalled:
-		return "The package installs the service for " + homedir.InstalledHome +
-			"; without it leave out --start, and run `secgossip agent`"
+		return problem.Do("The package installs the service for {}; without it leave out --start, and run {}",
+			homedir.InstalledHome, problem.Here("secgossip agent"))
 	case !isRoot:
-		return "The service needs root: put `sudo` before secgossip, and leave out --home"
+		return problem.Do("The service needs root: put `sudo` before secgossip, and leave out --home")
 	}
-	return "The service uses " + homedir.InstalledHome +
-		": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
+	return problem.Do(
+		"The service uses {}: leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run {}",
+		homedir.InstalledHome, problem.Here("secgossip agent"))
 }
 
 func isServiceInstalled() bool { return exec.Command("systemctl", "cat", service).Run() == nil }
@@ -142,11 +141,9 @@ func runSystemctl(ctx context.Context, args ...string) error {
 		return nil
 	}
 	err = fmt.Errorf("this host is set up, but its agent did not start: %w", err)
-	return &homedir.Problem{
-		Err: errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
-		Next: "`journalctl -u secgossip` shows the cause; then run: systemctl " + strings.Join(args,
-			" ") + " secgossip",
-	}
+	return problem.New(errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
+		"{} shows the cause; then run: systemctl {} secgossip", problem.Here("journalctl -u secgossip"),
+		strings.Join(args, " "))
 }
 
 // startOrRestart is like prepareAndStartService. If the home had an identity before, it also restarts a running

@@ -55,7 +55,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			}
 			// The agent is reachable, but no longer trusted.
 			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) {
-				return &homedir.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
+				return problem.New(fmt.Errorf("%w: %v", errUnhealthy, err), "{}", hintOf(err))
 			}
 			if err != nil {
 				return err
@@ -64,14 +64,13 @@ func newStatusCmd(e *env) *cobra.Command {
 				e.warnOfStrandedValues(cmd.Context(), s, 0)
 			}
 			e.addClientExpiryWarning(s, &view)
-			unhealthy := view.asError() // call before FormatHints, which replaces the host labels
 			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.printResult(view, func(w io.Writer) { describeHealth(w, view) }); err != nil {
 				return err
 			}
 			switch {
 			case wait == "":
-				return unhealthy
+				return view.asError()
 			case !reached(view):
 				return view.timeoutError(wait, e.timeout)
 			}
@@ -186,39 +185,31 @@ func (v healthView) asError() error {
 	if i := slices.IndexFunc(v.Warnings, func(w doctor.Finding) bool { return !w.IsUnanswered }); i >= 0 {
 		worst, kind = v.Warnings[i], errUnhealthy
 	}
-	return &homedir.Problem{Err: fmt.Errorf("%w: %s", kind, worst.Description), Next: worst.NextStep}
+	return problem.New(fmt.Errorf("%w: %s", kind, worst.Description), "{}", worst.Fix)
 }
 
 func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	err := fmt.Errorf("not %s within %s", wait, timeout)
 	switch {
 	case v.isStopping:
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: the agent is stopping", err),
-			Next: "running handlers delay a stop by up to a minute; use --timeout to wait longer",
-		}
+		return problem.New(fmt.Errorf("%w: the agent is stopping", err),
+			"running handlers delay a stop by up to a minute; use --timeout to wait longer")
 	case wait == "upgraded" && !v.isUpgraded():
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: the agent runs another version than %s", err, release()),
-			Next: "restart the agent: `systemctl restart secgossip`",
-		}
+		return problem.New(fmt.Errorf("%w: the agent runs another version than %s", err, release()),
+			"restart the agent: {}", problem.Here("systemctl restart secgossip"))
 	case wait != "rotated" && v.mayBeCutOff():
 		silent := strings.Join(v.SilentNodes, ", ")
-		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %w: this host may be cut off from %s", errNotReached, err, silent),
-			Next: "`secgossip doctor` tests the network of this host; " +
-				"if those hosts are gone for good, remove each with `secgossip force-leave NAME`",
-		}
+		return problem.New(fmt.Errorf("%w: %w: this host may be cut off from %s", errNotReached, err, silent),
+			"{} tests the network of this host; if those hosts are gone for good, remove each with {}",
+			problem.Here("secgossip doctor"), problem.Here("secgossip force-leave NAME"))
 	case (wait == "converged" || wait == "upgraded") && v.isKeyExposed:
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: the gossip key in use is from before the trust list", err),
-			Next: "run `secgossip keys rotate` on a keeper that is not too old for trust lists",
-		}
+		return problem.New(fmt.Errorf("%w: the gossip key in use is from before the trust list", err),
+			"run {} on a keeper that is not too old for trust lists", problem.Here("secgossip keys rotate"))
 	case wait == "converged" || wait == "upgraded":
 		err = fmt.Errorf("%w: not converged within %s: %s",
 			errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
 	}
-	return &homedir.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
+	return problem.New(err, "{} shows each node; use --timeout to wait longer", problem.Here("secgossip keys status"))
 }
 
 // membersText formats the number of members for each status. It omits the short-lived statuses suspect and

@@ -67,7 +67,7 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 		if err != nil {
 			code = exitCode(err)
 		}
-		if code != test.code || err != nil && hintOf(err) == "" || !strings.HasSuffix(said.String(), test.says) {
+		if code != test.code || err != nil && hintOf(err).String() == "" || !strings.HasSuffix(said.String(), test.says) {
 			t.Errorf("%s: exit code %d (%v), %q; want %d, %q", name, code, err, said.String(), test.code, test.says)
 		}
 		if wantsAll := test.problems == nil; strings.Contains(said.String(), "All is well") != wantsAll {

@@ -94,7 +94,7 @@ func followStream[T any](
 type renewingStream[T any] struct {
 	receiver[T]
 	reopen      func() (receiver[T], error)
-	warn        func(text string)
+	warn        func(text string, args ...any)
 	hasReceived bool
 }
 

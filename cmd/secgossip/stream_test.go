@@ -39,7 +39,7 @@ func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
 	} {
 		var got []string
 		stream := &renewingStream[string]{
-			receiver: &test.first, warn: func(string) { got = append(got, "!") },
+			receiver: &test.first, warn: func(string, ...any) { got = append(got, "!") },
 			reopen: func() (receiver[string], error) { return &test.second, nil },
 		}
 		line, err := stream.Receive()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -20,14 +21,14 @@ func (e *env) explainMissingClient(home homedir.Home, err error) error {
 	name, userHome := e.findSudoUser()
 	switch {
 	case userHome != "":
-		return &homedir.Problem{Err: err, Next: describeClientOfUser(name, userHome)}
+		return problem.New(err, describeClientOfUser(name, userHome))
 	case name != "":
 		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
-		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
+		return problem.New(err, "{}\n{}", next, hintOf(err))
 	case home.IsEmpty() && e.hasInstalledHomeOnly(home):
 		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
 			homedir.InstalledHome)
-		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
+		return problem.New(err, "{}\n{}", next, hintOf(err))
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -101,7 +103,8 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 	}
 	plan, err := c.home.PlanRecovery(c.keeper.StateDir, theft, time.Now())
 	if errors.Is(err, homedir.ErrNoRecords) {
-		err = &homedir.Problem{Err: err, Next: "use a host that has been a member for longer, or name the hosts that stay: --stay NAME,NAME instead of --since"}
+		err = problem.New(err, "use a host that has been a member for longer, or name the hosts that stay: --stay "+
+			"NAME,NAME instead of --since")
 	}
 	if err != nil {
 		return err
@@ -116,18 +119,17 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		if err := view.undecidedError(); err != nil {
 			return err
 		}
-		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
+		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the "+
+			"attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
 		if c.e.change == "" && ctx.Err() != nil {
-			return &homedir.Problem{
-				Err: err, Next: "the agent may have the trust list already: type the same command again",
-			}
+			return problem.New(err, "the agent may have the trust list already: type the same command again")
 		}
 		if c.e.change == "" {
 			return err
 		}
 	}
-	return errors.Join(c.e.printResult(view, c.e.withHints(view.show)), err, view.asError())
+	return errors.Join(c.e.printResult(view, func(w io.Writer) { view.show(w, c.e) }), err, view.asError())
 }
 
 // connectLocalAgent reads the settings of this host, and prepares calls to its agent.
@@ -146,18 +148,15 @@ func (c *theftCommand) connectLocalAgent() (err error) {
 // c.values. The call also makes the agent write its records to disk.
 func (c *theftCommand) checkAgent(ctx context.Context) error {
 	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
-		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %w", errUnreachable, err),
-			Next: "run this as root on a host of the cluster whose agent runs: `systemctl start secgossip`. An evicted agent starts, too",
-		}
+		return problem.New(fmt.Errorf("%w: %w", errUnreachable, err),
+			"run this as root on a host of the cluster whose agent runs: {}. An evicted agent starts, too",
+			problem.Here("systemctl start secgossip"))
 	}
 	answer, err := c.sendTrustList(ctx, new(secgossipv1.TakeTrustListRequest))
 	c.values = answer.GetValues()
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
-		return &homedir.Problem{
-			Err:  errors.New("the agent of this host is too old for trust lists"),
-			Next: "upgrade it, and run `systemctl restart secgossip`",
-		}
+		return problem.OldAgent.Wrap(errors.New("the agent of this host is too old for trust lists"),
+			"upgrade it, and run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return err
 }
@@ -196,7 +195,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *homedir.Recovery
 	}
 	view.NewClient, view.hadClient, view.NewKeeper = done.HasNewClient, done.HadClient, done.IsNewKeeper
 	if err != nil {
-		err = &homedir.Problem{Err: err, Next: "the trust list holds. Fix this, and type the same command again"}
+		err = problem.New(err, "the trust list holds. Fix this, and type the same command again")
 	}
 	err = errors.Join(err, c.activateKeeper(ctx, plan, done))
 	for _, identity := range plan.Stay {
@@ -216,11 +215,9 @@ func (c *theftCommand) activateKeeper(ctx context.Context, plan *homedir.Recover
 		return nil
 	}
 	if _, err := c.agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
-		return &homedir.Problem{
-			Err: fmt.Errorf("%s is a keeper now, but its agent did not reload: %w",
-				plan.Node, c.agent.explainCallError(err)),
-			Next: "run `systemctl restart secgossip`",
-		}
+		return problem.New(fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node,
+			c.agent.explainCallError(err)),
+			"run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return nil
 }

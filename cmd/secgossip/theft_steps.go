@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -88,11 +89,9 @@ func (view *theftView) undecidedError() error {
 		}
 		evictions = append(evictions, text)
 	}
-	return &homedir.Problem{
-		Err: fmt.Errorf("%w, because an evicted keeper would return: %s",
-			homedir.ErrTheft, strings.Join(evictions, ", ")),
-		Next: view.undecidedHint(),
-	}
+	return problem.New(
+		fmt.Errorf("%w, because an evicted keeper would return: %s", homedir.ErrTheft, strings.Join(evictions, ", ")),
+		view.undecidedHint())
 }
 
 func (view *theftView) undecidedHint() string {

@@ -10,6 +10,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -84,18 +85,18 @@ func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
 
 // asError returns the error for the exit code.
 func (view *theftView) asError() error {
-	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
+	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first "+
+		"member they meet. Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
-		err = errors.Join(&homedir.Problem{
-			Err:  fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))),
-			Next: "upgrade secgossip there now, keepers first",
-		}, err)
+		err = errors.Join(problem.New(
+			fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))),
+			"upgrade secgossip there now, keepers first"), err)
 	}
 	return err
 }
 
-func (view *theftView) show(w io.Writer) {
-	view.showSummary(w)
+func (view *theftView) show(w io.Writer, e *env) {
+	view.showSummary(w, e)
 	if view.DryRun {
 		showIdentities(w, "STAYS", view.KeptNodes, len(view.KeptNodes))
 	}
@@ -110,10 +111,11 @@ func (view *theftView) show(w io.Writer) {
 		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.OlderNodes),
 		stateRows("not reached", view.MissingNodes))
 	fmt.Fprintln(w, "If one of these hosts is the attacker's, or one of yours is missing, run the command again with an earlier time.")
-	fmt.Fprintln(w, "The hosts need some seconds to connect again and to change the gossip key: `secgossip status --wait converged`")
+	fmt.Fprintln(w, e.hint("The hosts need some seconds to connect again and to change the gossip key: {}",
+		problem.Here("secgossip status --wait converged")))
 }
 
-func (view *theftView) showSummary(w io.Writer) {
+func (view *theftView) showSummary(w io.Writer, e *env) {
 	nodes := fmt.Sprintf("%d nodes stay", len(view.KeptNodes))
 	if len(view.KeptNodes) == 1 {
 		nodes = "1 node stays"
@@ -132,7 +134,8 @@ func (view *theftView) showSummary(w io.Writer) {
 			view.Name, nodes)
 	}
 	if view.ClientsEnded && !view.DryRun {
-		fmt.Fprintln(w, "All open invitations ended. `secgossip invite NAME` creates a new one.")
+		fmt.Fprintln(w, e.hint("All open invitations ended. {} creates a new one.",
+			problem.Here("secgossip invite NAME")))
 	}
 	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
 		return identity.Name == view.Name

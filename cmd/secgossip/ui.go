@@ -14,7 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/internal/host/errno"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -32,7 +32,7 @@ func newUICmd(e *env) *cobra.Command {
 			case errors.Is(err, ui.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, errno.AddrInUse):
-				return &homedir.Problem{Err: err, Next: "choose another port with --listen"}
+				return problem.New(err, "choose another port with --listen")
 			case err != nil:
 				return err
 			}

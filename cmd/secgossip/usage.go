@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // commandGroup is a titled section of the command list in the help.
@@ -94,10 +95,10 @@ func flagNames(cmd *cobra.Command) (names []string) {
 }
 
 // unknownCommandHint returns the hint for an unknown subcommand, with a suggestion if a similar name exists.
-func unknownCommandHint(cmd *cobra.Command, word string) string {
-	all := fmt.Sprintf("`%s --help` lists the commands", cmd.CommandPath())
+func unknownCommandHint(cmd *cobra.Command, word string) problem.Fix {
+	all := problem.Do("{} lists the commands", problem.Here(cmd.CommandPath()+" --help"))
 	if nearest := scalar.NearestWord(word, visibleCommands(cmd)); nearest != "" {
-		return fmt.Sprintf("do you mean `%s %s`? %s", cmd.CommandPath(), nearest, all)
+		return problem.Do("do you mean {}? {}", problem.Here(cmd.CommandPath()+" {1}", nearest), all)
 	}
 	return all
 }

@@ -16,7 +16,6 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/shell"
@@ -87,19 +86,17 @@ func (v *valueView) setCommand(flags ...string) string {
 
 // explainSetFlag adds a hint to a flag error of `set`, for example if the flag exists only for `event`.
 func explainSetFlag(cmd *cobra.Command, err error) error {
-	next := ""
+	wrong := fmt.Errorf("%w: %w", errUsage, err)
 	switch text := err.Error(); {
 	case strings.Contains(text, "--node"), strings.Contains(text, "--tag"):
-		next = "a value is for all hosts. To try a release on some hosts, use " +
-			"`secgossip event --node NODE NAME VALUE`. That command also has --tag and --rolling"
+		return problem.New(wrong, "a value is for all hosts. To try a release on some hosts, use {}. That command "+
+			"also has --tag and --rolling", problem.Here("secgossip event --node NODE NAME VALUE"))
 	case strings.Contains(text, "--wait"):
-		next = "write --wait alone: it waits for the handlers, as long as --timeout"
+		return problem.New(wrong, "write --wait alone: it waits for the handlers, as long as --timeout")
 	case strings.Contains(text, "shorthand"):
-		next = "put -- before a value that begins with a dash. Flags have two dashes"
-	default:
-		return flagError(cmd, err)
+		return problem.New(wrong, "put -- before a value that begins with a dash. Flags have two dashes")
 	}
-	return &homedir.Problem{Err: fmt.Errorf("%w: %w", errUsage, err), Next: next}
+	return flagError(cmd, err)
 }
 
 func newSetCmd(e *env) *cobra.Command {
@@ -205,13 +202,13 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}
-	return &homedir.Problem{
-		Err:  fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))),
-		Next: valuesUpgradeHint,
-	}
+	return problem.New(fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))),
+		"{}", valuesUpgradeHint)
 }
 
-const valuesUpgradeHint = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
+var valuesUpgradeHint = problem.Do(
+	"upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with {}",
+	problem.Here("secgossip event --node NODE NAME VALUE"))
 
 // summary returns the line that set and unset print.
 func (v *valueView) summary() string {
@@ -232,25 +229,17 @@ func explainValueError(err error, name string) error {
 	case errors.Is(err, client.ErrValue):
 		return fmt.Errorf("%w: %w", errUsage, err)
 	case errors.Is(err, client.ErrNoValue):
-		return &homedir.Problem{
-			Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one",
-				name),
-		}
+		return problem.New(err, "{} lists all values, and {} sets this one", problem.Here("secgossip get"),
+			problem.Here("secgossip set {1} VALUE", name))
 	case code == connect.CodeUnimplemented:
-		return &homedir.Problem{
-			Err:  errors.New("this agent is too old for values"),
-			Next: "upgrade it, and run `systemctl restart secgossip`",
-		}
+		return problem.OldAgent.Wrap(errors.New("this agent is too old for values"), "upgrade it, and run {}",
+			problem.Here("systemctl restart secgossip"))
 	case code == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NoKeeper):
-		return &homedir.Problem{
-			Err:  err,
-			Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper",
-		}
+		return problem.New(err, "{} shows whether a keeper is alive and up to date. Events work without a keeper",
+			problem.Here("secgossip status"))
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
-		return &homedir.Problem{
-			Err:  err,
-			Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name),
-		}
+		return problem.New(err, "{} shows the present value. You can safely run the command again",
+			problem.Here("secgossip get {1}", name))
 	}
 	return err
 }
@@ -266,8 +255,8 @@ func (e *env) warnOfRevokedValues(ctx context.Context, s *session) {
 	}
 	for _, v := range listed.GetValues() {
 		if v.GetRevoked() {
-			e.warn(fmt.Sprintf("no host starts this value of %s any more. If it is right, renew it: `%s`",
-				safeText(v.GetPrincipal()), newValueView(v).setCommand()))
+			e.warn("no host starts this value of {} any more. If it is right, renew it: {}", safeText(v.GetPrincipal()),
+				problem.Here(newValueView(v).setCommand()))
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -136,10 +136,9 @@ func (e *env) resumeValueWait(ctx context.Context, s *session, name string, limi
 	if len(others) == 0 {
 		return err
 	}
-	return &homedir.Problem{
-		Err:  fmt.Errorf("a later event has replaced %s on %s", safeText(view.Value), strings.Join(others, ", ")),
-		Next: fmt.Sprintf("to run it on all hosts again, use `%s`", view.setCommand("--wait")),
-	}
+	return problem.New(
+		fmt.Errorf("a later event has replaced %s on %s", safeText(view.Value), strings.Join(others, ", ")),
+		"to run it on all hosts again, use {}", problem.Here(view.setCommand("--wait")))
 }
 
 // awaitCurrentValue returns the value of a name. If the agent has just started, it first waits until the agent has

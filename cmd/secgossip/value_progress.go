@@ -10,7 +10,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
@@ -35,10 +35,9 @@ func (e *env) awaitValue(
 	stopOutput()
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced {
-		return errors.Join(e.printJSON(view), &homedir.Problem{
-			Err:  fmt.Errorf("the value is set, but its progress is not known: %w", s.explainStreamEnd(err)),
-			Next: fmt.Sprintf("when the agent answers again, `secgossip get --wait %s` resumes the wait", view.Name),
-		})
+		return errors.Join(e.printJSON(view), problem.New(
+			fmt.Errorf("the value is set, but its progress is not known: %w", s.explainStreamEnd(err)),
+			"when the agent answers again, {} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name)))
 	}
 	output.printRuns(ctx, convertAll(hosts, func(h client.HostProgress) hostRun {
 		return hostRun{h.Node, h.ValueID, h.State, !h.MayHaveNotes}
@@ -52,10 +51,8 @@ func (e *env) awaitValue(
 	isExplained := s.operator != nil && // the explanation needs a query
 		e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
-		return &homedir.Problem{
-			Err:  client.ErrValueReplaced,
-			Next: fmt.Sprintf("`secgossip get %s` shows the present value", view.Name),
-		}
+		return problem.New(client.ErrValueReplaced, "{} shows the present value",
+			problem.Here("secgossip get {1}", view.Name))
 	}
 	runID := view.ID
 	hasFailed := func(h client.HostProgress) bool { return h.State == reconcile.StateFailed }
@@ -75,28 +72,24 @@ func (v *valueView) progressError(runID string) error {
 	}
 	var problems hostProblems
 	hasFailed := problems.add("handlers failed on %s", inState(reconcile.StateFailed),
-		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output to a client with the "+
-			"grant monitor. The hosts repeat the run by themselves", safeText(runID)))
+		"{} shows their output to a client with the grant monitor. The hosts repeat the run by themselves",
+		problem.Here("secgossip handlers runs --node NAME --event {1}", safeText(runID)))
 	hasFailed = problems.add("handlers do not run for the value on %s", inState(reconcile.StateNotRun),
-		fmt.Sprintf("if the value is right, set it again: `%s`", v.setCommand("--wait"))) || hasFailed
+		"if the value is right, set it again: {}", problem.Here(v.setCommand("--wait"))) || hasFailed
 	problems.add("handlers are not done on %s",
 		inState(reconcile.StateRunning, reconcile.StateStarting, client.StateOtherValue, client.StateNoAnswer),
-		fmt.Sprintf("`secgossip get --wait %s` resumes the wait; --timeout sets a longer wait", v.Name))
+		"{} resumes the wait; --timeout sets a longer wait", problem.Here("secgossip get --wait {1}", v.Name))
 	problems.add("these hosts are off: %s",
 		inState(client.StateOff), "no action needed: a host runs the value when it returns")
-	problems.add("an older version ignores values on %s", inState(client.StateOlder), valuesUpgradeHint)
+	problems.add("an older version ignores values on %s", inState(client.StateOlder), "{}", valuesUpgradeHint)
 	switch {
 	case hasFailed:
 		return problems.asError(nil)
 	case len(problems.texts) > 0:
 		return problems.asError(errUnanswered)
 	case len(inState(reconcile.StateDone)) == 0:
-		return &homedir.Problem{
-			Err: errors.New("the value is set, but no host has a handler for it"),
-			Next: fmt.Sprintf(
-				"add the filter set:%s to a handler, and reload the agent: the handler then runs for the value",
-				v.Name),
-		}
+		return problem.New(errors.New("the value is set, but no host has a handler for it"),
+			"add the filter set:{} to a handler, and reload the agent: the handler then runs for the value", v.Name)
 	}
 	return nil
 }

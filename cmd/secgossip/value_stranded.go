@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -34,8 +34,8 @@ func (e *env) printStrandedValues(stranded []*secgossipv1.Value) {
 		if len(v.GetText()) == 0 {
 			command = "secgossip unset " + safeText(v.GetName())
 		}
-		e.warn(fmt.Sprintf("new hosts refuse the latest change of %s by %s, because its keeper was evicted. "+
-			"If it is right, repeat it while a keeper is alive: `%s`",
-			safeText(v.GetName()), safeText(v.GetPrincipal()), command))
+		e.warn("new hosts refuse the latest change of {} by {}, because its keeper was evicted. If it is right, "+
+			"repeat it while a keeper is alive: {}", safeText(v.GetName()), safeText(v.GetPrincipal()),
+			problem.Here(command))
 	}
 }

@@ -13,9 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -127,7 +125,6 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	doctor.FormatHints(problem.PlainHint, health.Warnings, health.HeldBack, health.Advice)
 	w.updateView(func(view *clusterView) {
 		if view.Problem = ""; err != nil {
 			view.Problem = rpc.ErrorText(w.session.explainCallError(err))

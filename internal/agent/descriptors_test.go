@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func TestEightHandlersFitInTheDefaultLimit(t *testing.T) {
@@ -23,8 +23,8 @@ func TestLowDescriptorLimitIsRefusedWithAHint(t *testing.T) {
 		t.Error(err)
 	}
 	err := checkDescriptorLimit(need-1, 3)
-	var problem *homedir.Problem
-	if !errors.As(err, &problem) || !strings.Contains(problem.Hint(), "LimitNOFILE=1024") || !strings.Contains(problem.Hint(), "ulimit -n 1024") {
+	var hinted *problem.Problem
+	if !errors.As(err, &hinted) || !strings.Contains(hinted.Hint(), "LimitNOFILE=1024") || !strings.Contains(hinted.Hint(), "ulimit -n 1024") {
 		t.Errorf("got %v, want a problem with a hint", err)
 	}
 }

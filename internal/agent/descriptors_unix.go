@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/agent/metrics"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -46,9 +46,8 @@ func checkDescriptorLimit(limit uint64, handlers int) error {
 	if limit >= need {
 		return nil
 	}
-	return &homedir.Problem{
-		Err: fmt.Errorf("the limit of open files is %d, and an agent with %d handlers needs %d",
-			limit, handlers, need),
-		Next: fmt.Sprintf("raise the hard limit: LimitNOFILE=%d in the unit of systemd, or `ulimit -n %d` as root in the shell that starts it", max(1024, need), max(1024, need)),
-	}
+	return problem.LimitLow.Wrap(
+		fmt.Errorf("the limit of open files is %d, and an agent with %d handlers needs %d", limit, handlers, need),
+		"raise the hard limit: LimitNOFILE={} in the unit of systemd, or {} as root in the shell that starts it",
+		max(1024, need), problem.Here("ulimit -n {1}", max(1024, need)))
 }

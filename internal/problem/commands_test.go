@@ -16,6 +16,9 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
+// formatterPattern matches the methods that take the arguments of Do.
+var formatterPattern = regexp.MustCompile(`^([A-Z]\w*\.Wrap|e\.warn|e\.hint)$`)
+
 // inspectProduct calls visit for each call of a function in the product's source.
 func inspectProduct(t *testing.T, visit func(place string, name string, call *ast.CallExpr)) {
 	t.Helper()
@@ -34,6 +37,9 @@ func inspectProduct(t *testing.T, visit func(place string, name string, call *as
 		ast.Inspect(file, func(node ast.Node) bool {
 			if call, ok := node.(*ast.CallExpr); ok {
 				name, isOurs := strings.CutPrefix(types.ExprString(call.Fun), "problem.")
+				if method, ok := call.Fun.(*ast.SelectorExpr); ok && formatterPattern.MatchString(name) {
+					name, isOurs = method.Sel.Name, true
+				}
 				if isOurs || file.Name.Name == "problem" {
 					visit(files.Position(call.Pos()).String(), name, call)
 				}
@@ -48,7 +54,7 @@ func inspectProduct(t *testing.T, visit func(place string, name string, call *as
 }
 
 // prosePattern matches the marks of a sentence, which a shell would pass to the command as arguments.
-var prosePattern = regexp.MustCompile(`[,.] |\b(or|and|the|with|then)\b`)
+var prosePattern = regexp.MustCompile(`[,.] | (or|and|the|with|then)\b`)
 
 func TestCommandsOfFixesAreForAShell(t *testing.T) {
 	count := 0
@@ -56,7 +62,7 @@ func TestCommandsOfFixesAreForAShell(t *testing.T) {
 		index := 0
 		if name == "WithCommand" {
 			index = 1
-		} else if !slices.Contains([]string{"Here", "OnKeeper", "OnRoot", "OnOther", "Run"}, name) {
+		} else if !slices.Contains([]string{"Here", "OnKeeper", "OnRoot", "OnOther"}, name) {
 			return
 		}
 		literal, ok := call.Args[index].(*ast.BasicLit)
@@ -65,7 +71,7 @@ func TestCommandsOfFixesAreForAShell(t *testing.T) {
 		}
 		count++
 		template, _ := strconv.Unquote(literal.Value)
-		line := Run(template).formatInline(slices.Repeat([]any{"it's a (path)"}, 9))
+		line := Here(template, slices.Repeat([]any{"it's a (path)"}, 9)...)[0].Text
 		_, err := syntax.NewParser().Parse(strings.NewReader(line), "")
 		if err != nil || prosePattern.MatchString(template) {
 			t.Errorf("%s: got %q (%v), want a command alone", place, template, err)
@@ -76,13 +82,25 @@ func TestCommandsOfFixesAreForAShell(t *testing.T) {
 	}
 }
 
-func TestEachCommandOfAFixHasItsPlace(t *testing.T) {
+func TestEachArgumentOfAFixHasItsPlace(t *testing.T) {
+	textIndexes := map[string]int{"Do": 0, "New": 1, "WithFix": 1, "WithFixAfter": 2, "Wrap": 1, "warn": 0, "hint": 0}
 	inspectProduct(t, func(place, name string, call *ast.CallExpr) {
-		if name != "Do" {
+		i, hasText := textIndexes[name]
+		if !hasText || call.Ellipsis.IsValid() {
 			return
 		}
-		if got, want := strings.Count(types.ExprString(call.Args[0]), "{}"), len(call.Args)-1; got != want {
+		text := ""
+		ast.Inspect(call.Args[i], func(node ast.Node) bool {
+			if literal, ok := node.(*ast.BasicLit); ok {
+				text += literal.Value
+			}
+			return true
+		})
+		if got, want := strings.Count(text, "{}"), len(call.Args)-i-1; got != want {
 			t.Errorf("%s: got %d places, want %d", place, got, want)
+		}
+		if strings.Contains(text, "`secgossip ") {
+			t.Errorf("%s: got a command in the text %s, want it in an argument", place, text)
 		}
 	})
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of
-// New, {2} for the second argument, and so on. Build the Fix with [Do] or [Run]. In the text of a fix, {}
-// marks the position of each command.
+// Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of New, {2}
+// for the second argument, and so on.
 type Declaration struct {
 	Code     string // name for scripts and alerts, with a row in docs/troubleshooting.md; never change it
 	Severity Severity
@@ -42,7 +41,7 @@ func declare(d Declaration) *Declaration {
 // the same code as d.
 func (d Declaration) withWording(words Declaration) *Declaration {
 	d.Text, d.Cause = cmp.Or(words.Text, d.Text), cmp.Or(words.Cause, d.Cause)
-	if words.Fix.Text != "" {
+	if words.Fix != nil {
 		d.Fix = words.Fix
 	}
 	return &d
@@ -50,16 +49,22 @@ func (d Declaration) withWording(words Declaration) *Declaration {
 
 // New returns a problem of this kind. It formats each argument with fmt.Sprint, and quotes the argument in commands.
 func (d *Declaration) New(args ...any) Problem {
-	return Problem{
+	p := Problem{
 		Code: d.Code, Severity: d.Severity, Kind: cmp.Or(d.Kind, Other), Unanswered: d.IsUnanswered,
-		What: expandTemplate(d.Text, args, nil), Cause: expandTemplate(d.Cause, args, nil), Next: d.Fix.Format(args...),
-		key: expandTemplate(d.Key, args, nil),
+		What: expand(d.Text, args).String(), Cause: expand(d.Cause, args).String(), key: expand(d.Key, args).String(),
 	}
+	SetFix(&p, d.Fix.With(args...))
+	return p
 }
 
-// Explain wraps err in a Problem that has the code and the fix of d.
-func (d *Declaration) Explain(err error) error {
-	return &Problem{Code: d.Code, Err: err, Next: d.Fix.Format()}
+// Explain returns err as a Problem that has the code and the fix of d.
+func (d *Declaration) Explain(err error) error { return d.Wrap(err, "{}", d.Fix) }
+
+// Wrap is like Explain, with a fix for this error. The other arguments are those of [Do].
+func (d *Declaration) Wrap(err error, text string, args ...any) *Problem {
+	p := &Problem{Code: d.Code, Severity: Critical, Kind: cmp.Or(d.Kind, Other), Err: err}
+	SetFix(p, Do(text, args...))
+	return p
 }
 
 // DeclarationOf returns the declaration of a code. It returns Unknown for a code that this version lacks.

@@ -14,8 +14,8 @@ func TestArgumentsAreDataInTextsAndCommands(t *testing.T) {
 	if want := "a {2} {}; b has 7 files"; p.What != want {
 		t.Errorf("got %q, want %q", p.What, want)
 	}
-	if want := "run `ls 'a {2} {}; b'/x` for a {2} {}; b, then `keeper: secgossip evict 7`"; p.Next != want {
-		t.Errorf("got %q, want %q", p.Next, want)
+	if want := "run `ls 'a {2} {}; b'/x` for a {2} {}; b, then `keeper: secgossip evict 7`"; FixOf(&p).Labeled() != want {
+		t.Errorf("got %q, want %q", FixOf(&p).Labeled(), want)
 	}
 }
 

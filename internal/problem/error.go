@@ -1,31 +1,41 @@
 package problem
 
-import "errors"
+import (
+	"cmp"
+	"errors"
+)
 
 // ErrorLabel is the prefix of a command's error message. Log writers give such a line the level ERROR.
 const ErrorLabel = "secgossip: error: "
 
-// LabeledHintOf returns the fix that err carries, or "" if err has none. A command that must run on another host
-// begins with a label such as "keeper: ".
-func LabeledHintOf(err error) string {
-	var hinted interface{ Step() string }
-	if errors.As(err, &hinted) {
-		return hinted.Step()
+// New returns err with a fix. The other arguments are those of [Do]. The result has the code of the Problem that err
+// wraps, or else the code of [Failed].
+func New(err error, text string, args ...any) *Problem {
+	p := Failed.Wrap(err, text, args...)
+	if inner, ok := errors.AsType[*Problem](err); ok {
+		p.Code = cmp.Or(inner.Code, p.Code)
 	}
-	return ""
+	return p
 }
 
-// RemoveHostLabels removes labels such as "keeper: " from the commands in the field Next of each Problem in
-// err, and returns err. Public packages call it, because no shell can run a command with a label.
-// Problem.Step still returns the labels.
-func RemoveHostLabels(err error) error {
-	for _, part := range flatten(err) {
-		if p, ok := part.(*Problem); ok {
-			p.labeledNext, p.Next = p.Step(), p.Hint()
-		}
+// FixOf returns the fix of the outermost error in err that has a fix.
+func FixOf(err error) Fix {
+	var hinted interface{ Step() string }
+	if !errors.As(err, &hinted) {
+		return nil
 	}
-	return err
+	p, ok := hinted.(*Problem)
+	switch {
+	case !ok:
+		return ParseReleasedFix(hinted.Step())
+	case p.Next != p.fix.String(): // a Go program or a health report has set the released field
+		return ParseReleasedFix(p.Next)
+	}
+	return p.fix
 }
+
+// SetFix replaces the fix of p.
+func SetFix(p *Problem, fix Fix) { p.fix, p.Next = fix, fix.String() }
 
 // flatten returns err and all errors that it wraps, in the order in which errors.As visits them.
 func flatten(err error) []error {
@@ -59,13 +69,4 @@ func FindSetting(err error, line string) string {
 		}
 	}
 	return ""
-}
-
-// Find returns the first Problem with a code that err wraps, or nil.
-func Find(err error) *Problem {
-	found, ok := errors.AsType[*Problem](err)
-	if ok && found.Code == "" {
-		return Find(found.Err)
-	}
-	return found
 }

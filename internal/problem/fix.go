@@ -2,82 +2,144 @@ package problem
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Fix is the remedy for a problem: an explanation, and the commands that an operator can paste.
-type Fix struct {
-	Text     string // has {} in the place of each command
-	Commands []Command
+// Fix is the remedy for a problem: explanations and commands, in the order of reading. It is empty if none is known.
+type Fix []Part
+
+// Part is an explanation, or a command line that an operator can paste.
+type Part struct {
+	Text      string
+	IsCommand bool
+	Host      string // the host that must run the command; empty for the host with the problem
 }
 
-// Command is a shell command line and the host that must run it.
-type Command struct {
-	Host string // label of the host that must run the line; empty for the host with the problem
-	Line string
+// The values of Part.Host. The RPC and the method Step show them.
+const (
+	hostKeeper = "keeper"
+	hostRoot   = "root"
+	hostOther  = "other"
+)
+
+// Do returns a Fix. Each {} in text stands for the next argument, which is a command, another Fix or a plain value.
+func Do(text string, args ...any) (fix Fix) {
+	for _, arg := range args {
+		before, after, _ := strings.Cut(text, "{}")
+		fix, text = fix.add(before).add(arg), after
+	}
+	return fix.add(text)
 }
 
-// Do returns a Fix. Each {} in text stands for the next command.
-func Do(text string, commands ...Command) Fix { return Fix{text, commands} }
+// Here returns a command for the host that has the problem. The arguments are those of [Fix.With].
+func Here(line string, args ...any) Fix { return Fix{{line, true, ""}}.With(args...) }
 
-// Run returns a Fix that consists of a single command, to be run on the host that has the problem.
-func Run(line string) Fix { return Do("{}", Here(line)) }
+// OnKeeper is like Here, for a command that must run on a keeper, a node that issues certificates.
+func OnKeeper(line string, args ...any) Fix { return Fix{{line, true, hostKeeper}}.With(args...) }
 
-// Here returns a command that must run on the host that has the problem.
-func Here(line string) Command { return Command{"", line} }
+// OnRoot is like Here, for a command that must run on the host that has the root key.
+func OnRoot(line string, args ...any) Fix { return Fix{{line, true, hostRoot}}.With(args...) }
 
-// OnKeeper returns a command that must run on a keeper, a node that issues certificates.
-func OnKeeper(line string) Command { return Command{HostLabelKeeper, line} }
+// OnOther is like Here, for a command that must run on another host, which the explanation describes.
+func OnOther(line string, args ...any) Fix { return Fix{{line, true, hostOther}}.With(args...) }
 
-// OnRoot returns a command that must run on the host that has the root key.
-func OnRoot(line string) Command { return Command{HostLabelRoot, line} }
-
-// OnOther returns a command that must run on another host, which the text of the fix describes.
-func OnOther(line string) Command { return Command{HostLabelOther, line} }
-
-// Format returns the fix as a hint, which has its commands in backquotes. It replaces {1} by the first argument, {2} by
-// the second argument, and so on. In a command, each argument becomes one word for the shell.
-func (f Fix) Format(args ...any) string {
-	var out strings.Builder
-	rest := f.Text
-	for _, command := range f.Commands {
-		before, after, _ := strings.Cut(rest, "{}")
-		line := expandTemplate(command.Line, args, shell.Quote)
-		if command.Host != "" {
-			line = command.Host + ": " + line
+// Join returns the fixes as one, with separator between those that are not empty.
+func Join(separator string, fixes ...Fix) (all Fix) {
+	for _, fix := range fixes {
+		if len(all) > 0 && len(fix) > 0 {
+			all = all.add(separator)
 		}
-		out.WriteString(expandTemplate(before, args, nil) + "`" + line + "`")
-		rest = after
+		all = all.add(fix)
 	}
-	return out.String() + expandTemplate(rest, args, nil)
+	return all
 }
 
-// formatInline formats the fix for use inside an error message. If a single command begins or ends the fix,
-// it is written without backquotes. A command at the end follows a colon.
-func (f Fix) formatInline(args []any) string {
-	before, after, _ := strings.Cut(f.Text, "{}")
-	if len(f.Commands) != 1 || before != "" && after != "" {
-		return f.Format(args...)
+// add appends a Fix, or a value as text.
+func (f Fix) add(value any) Fix {
+	if fix, ok := value.(Fix); ok {
+		return append(f, fix...)
 	}
-	if before != "" {
-		before = strings.TrimSpace(before) + ": "
+	if text := fmt.Sprint(value); text != "" {
+		return append(f, Part{Text: text})
 	}
-	line := expandTemplate(f.Commands[0].Line, args, shell.Quote)
-	return expandTemplate(before, args, nil) + line + expandTemplate(after, args, nil)
+	return f
 }
 
-// expandTemplate replaces {1}, {2} and so on with args. It makes a single pass, so that placeholders inside
-// an argument stay unchanged. If quote is not nil, it is applied to each argument.
-func expandTemplate(template string, args []any, quote func(string) string) string {
-	var pairs []string
-	for i, arg := range args {
-		text := fmt.Sprint(arg)
-		if quote != nil {
-			text = quote(text)
+// With replaces {1} by the first argument, {2} by the second argument, and so on. In a command, each argument becomes
+// one word for the shell.
+func (f Fix) With(args ...any) (filled Fix) {
+	var words []any
+	for _, arg := range args {
+		words = append(words, shell.Quote(fmt.Sprint(arg)))
+	}
+	for _, part := range f {
+		if part.IsCommand {
+			filled = append(filled, Part{expand(part.Text, words).String(), true, part.Host})
+		} else {
+			filled = append(filled, expand(part.Text, args)...)
 		}
-		pairs = append(pairs, fmt.Sprintf("{%d}", i+1), text)
 	}
-	return strings.NewReplacer(pairs...).Replace(template)
+	return filled
+}
+
+var placeholderPattern = pattern.New(`\{[1-9]\}`)
+
+// expand replaces {1}, {2} and so on with args. Placeholders inside an argument stay unchanged.
+func expand(template string, args []any) (fix Fix) {
+	done := 0
+	for _, at := range placeholderPattern().FindAllStringIndex(template, -1) {
+		if i := int(template[at[0]+1] - '1'); i < len(args) {
+			fix, done = fix.add(template[done:at[0]]).add(args[i]), at[1]
+		}
+	}
+	return fix.add(template[done:])
+}
+
+// Equal reports whether both fixes have the same parts.
+func (f Fix) Equal(other Fix) bool { return slices.Equal(f, other) }
+
+// Map returns a copy of f in which change has replaced each explanation and each command line.
+func (f Fix) Map(change func(string) string) Fix {
+	f = slices.Clone(f)
+	for i := range f {
+		f[i].Text = change(f[i].Text)
+	}
+	return f
+}
+
+// callPattern matches a quoted word of a command line, or a call of secgossip without flags before its subcommand.
+var callPattern = pattern.New(`\\.|'[^']*'|\bsecgossip ([a-z][a-z-]*)`)
+
+// findSubcommands returns the start and the end of each subcommand of secgossip in a command line.
+func findSubcommands(line string) (all [][]int) {
+	for _, at := range callPattern().FindAllStringSubmatchIndex(line, -1) {
+		if at[2] >= 0 {
+			all = append(all, at[2:])
+		}
+	}
+	return all
+}
+
+// String returns the fix as text, with its commands in backquotes.
+func (f Fix) String() string { return f.Format(func(string) string { return "" }) }
+
+// Format is like String, and inserts flags into the calls of secgossip on the local host. flagsOf returns the flags for
+// a subcommand, with a trailing space.
+func (f Fix) Format(flagsOf func(subcommand string) string) (text string) {
+	for _, part := range f {
+		if part.IsCommand && part.Host == "" {
+			for _, at := range slices.Backward(findSubcommands(part.Text)) {
+				part.Text = part.Text[:at[0]] + flagsOf(part.Text[at[0]:at[1]]) + part.Text[at[0]:]
+			}
+		}
+		if part.IsCommand {
+			part.Text = "`" + part.Text + "`"
+		}
+		text += part.Text
+	}
+	return text
 }

@@ -2,46 +2,55 @@ package problem
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// InlineFix is a fix that is part of the text of an error, because logs show only that text.
+// InlineFix is a fix that is part of the text of an error, because logs and Go programs show only that text.
 type InlineFix struct {
-	Lead string // separator between the description and Text
-	Text string // the fix as it appears in the error
-	Hint string // the fix with its commands in backquotes
+	Lead string // separator between the description and the fix
+	Fix  Fix
 }
 
-// fixLead is the separator between a description and its fix.
-const fixLead = "; fix: "
+// These separators precede an inline fix.
+const (
+	fixLead = "; fix: "
+	RunLead = "; run: " // for a fix that begins with a command
+)
 
 // JoinFix returns a description with its fix as one text. The fix may be empty.
-func JoinFix(description, fix string) string {
-	if fix == "" {
-		return description
-	}
-	return description + fixLead + fix
+func JoinFix(description, fix string) string { return Join(fixLead, Do(description), Do(fix)).String() }
+
+// WithFix returns err with a fix at the end of its text. The arguments are those of [Do].
+func WithFix(err error, text string, args ...any) error {
+	return WithFixAfter(err, fixLead, text, args...)
 }
 
-// RunLead is the separator between a description and a fix that begins with a command.
-const RunLead = "; run: "
-
-// WithFix returns err with a fix at the end of its text. The arguments are those of Fix.Format.
-func WithFix(err error, fix Fix, args ...any) error { return WithFixAfter(err, fixLead, fix, args...) }
-
-// WithCommand is like WithFix, for a fix that is one command.
+// WithCommand is like WithFix, for a fix that is one command. The arguments are those of [Here].
 func WithCommand(err error, line string, args ...any) error {
-	return WithFixAfter(err, RunLead, Run(line), args...)
+	return WithFixAfter(err, RunLead, "{}", Here(line, args...))
 }
 
 // WithFixAfter is like WithFix, but joins the text of err and the fix with lead.
-func WithFixAfter(err error, lead string, fix Fix, args ...any) error {
-	inline := InlineFix{Lead: lead, Text: fix.formatInline(args), Hint: fix.Format(args...)}
-	return inline.AttachTo(fmt.Errorf("%w%s%s", err, lead, inline.Text))
+func WithFixAfter(err error, lead, text string, args ...any) error {
+	inline := InlineFix{lead, Do(text, args...)}
+	return inline.AttachTo(fmt.Errorf("%w%s%s", err, lead, inline))
 }
 
-// AttachTo wraps err so that Split and FindFix return f. The text of err must already contain the fix. Use it
-// to restore the fix of an error that was passed on as a string.
+// String returns the fix as it appears in the error. A single command at either end has no backquotes. A command at
+// the end follows a colon.
+func (f InlineFix) String() string {
+	isCommand := func(part Part) bool { return part.IsCommand }
+	switch i := slices.IndexFunc(f.Fix, isCommand); {
+	case i == 0 && !slices.ContainsFunc(f.Fix[1:], isCommand):
+		return f.Fix[0].Text + f.Fix[1:].String()
+	case i > 0 && i == len(f.Fix)-1:
+		return strings.TrimSpace(f.Fix[:i].String()) + ": " + f.Fix[i].Text
+	}
+	return f.Fix.String()
+}
+
+// AttachTo wraps err so that Split returns f. The text of err must already contain the fix.
 func (f InlineFix) AttachTo(err error) error { return &inlineError{err, f} }
 
 type inlineError struct {
@@ -54,7 +63,7 @@ func (e *inlineError) Unwrap() error { return e.error }
 // Split returns the text of err without its inline fix, and that fix. The fix is empty if err has none.
 func Split(err error) (description string, fix InlineFix) {
 	fix = FindFix(err, err.Error())
-	return strings.Replace(err.Error(), fix.Lead+fix.Text, "", 1), fix
+	return strings.Replace(err.Error(), fix.Lead+fix.String(), "", 1), fix
 }
 
 // FindFix returns the first inline fix of err that appears in text. text is a substring of err.Error().
@@ -65,9 +74,9 @@ func FindFix(err error, text string) InlineFix {
 		case *inlineError:
 			fix = part.fix
 		case interface{ FixCommand() string }:
-			fix = InlineFix{fixLead, part.FixCommand(), "`" + part.FixCommand() + "`"}
+			fix = InlineFix{fixLead, Here(part.FixCommand())}
 		}
-		if fix.Text != "" && strings.Contains(text, fix.Lead+fix.Text) {
+		if fix.String() != "" && strings.Contains(text, fix.Lead+fix.String()) {
 			return fix
 		}
 	}

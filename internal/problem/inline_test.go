@@ -16,17 +16,17 @@ func TestInlineFixIsInTheTextAndApartFromIt(t *testing.T) {
 	}{
 		{base, "", ""},
 		{WithCommand(base, "chmod 600 {1}", path), "; run: chmod 600 '/a b; fix: c'", "`chmod 600 '/a b; fix: c'`"},
-		{WithFix(base, Do("{}, and wait", Here("sync"))), "; fix: sync, and wait", "`sync`, and wait"},
-		{WithFix(base, Do("wait, or run {}", Here("sync"))), "; fix: wait, or run: sync", "wait, or run `sync`"},
-		{WithFix(base, Do("run {} twice", Here("sync"))), "; fix: run `sync` twice", "run `sync` twice"},
+		{WithFix(base, "{}, and wait", Here("sync")), "; fix: sync, and wait", "`sync`, and wait"},
+		{WithFix(base, "wait, or run {}", Here("sync")), "; fix: wait, or run: sync", "wait, or run `sync`"},
+		{WithFix(base, "run {} twice", Here("sync")), "; fix: run `sync` twice", "run `sync` twice"},
 	} {
 		wrapped := fmt.Errorf("handler: %w", test.err)
 		want := "handler: " + base.Error() + test.text
 		if wrapped.Error() != want || !errors.Is(wrapped, fs.ErrPermission) {
 			t.Errorf("got %q, want %q with its cause", wrapped, want)
 		}
-		if description, fix := Split(wrapped); description != "handler: "+base.Error() || fix.Hint != test.hint {
-			t.Errorf("got %q and %q, want the text without %q", description, fix.Hint, test.hint)
+		if description, fix := Split(wrapped); description != "handler: "+base.Error() || fix.Fix.String() != test.hint {
+			t.Errorf("got %q and %q, want the text without %q", description, fix.Fix.String(), test.hint)
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestInlineFixIsInTheTextAndApartFromIt(t *testing.T) {
 func TestEachLineOfJoinedErrorsHasItsOwnFix(t *testing.T) {
 	first, second := WithCommand(errors.New("a"), "ls"), WithCommand(errors.New("b"), "id")
 	for line, want := range map[string]string{first.Error(): "`ls`", second.Error(): "`id`", "c": ""} {
-		if got := FindFix(errors.Join(first, second, errors.New("c")), line).Hint; got != want {
+		if got := FindFix(errors.Join(first, second, errors.New("c")), line).Fix.String(); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}

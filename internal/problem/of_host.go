@@ -126,7 +126,7 @@ var (
 		Code: "restart-needed", Severity: Advice,
 		Text:  "changed settings need a restart: {1}",
 		Cause: "they were changed, and a reload cannot apply them",
-		Fix:   Do("{}", Here("systemctl restart secgossip")),
+		Fix:   Here("systemctl restart secgossip"),
 	})
 	FileSkipped = declare(Declaration{
 		Code: "file-skipped", Severity: Advice,
@@ -190,6 +190,8 @@ var (
 		Text: "{1} more problems",
 		Fix:  Do("{} shows them", Here("secgossip status")),
 	})
+	// Failed stands for each error that has no declaration of its own.
+	Failed = declare(Declaration{Code: "failed", Severity: Critical})
 	// Unknown stands for all codes that this version does not declare. They come from other versions, or from
 	// programs that use the Go library.
 	Unknown = declare(Declaration{Code: "unknown", Severity: Critical})

@@ -1,9 +1,67 @@
 package problem
 
-import "strings"
+import (
+	"cmp"
+	"strings"
 
-// Agents up to protocol 1.9 send no problem codes, so this file matches their message texts. No other code
-// may do that. Do not update the phrases below when the text of a declaration changes.
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+)
+
+// Released formats carry a fix as text, and agents up to protocol 1.9 send no problem codes. This file reads and writes
+// these texts. No other code may read them. Do not update the phrases below when the text of a declaration changes.
+
+var quotedPattern = pattern.New("`(?:(keeper|root|other): )?([^`\n]+)`")
+
+// ParseReleasedFix returns the fix for a text with commands in backquotes. A command without a label is for this host.
+func ParseReleasedFix(text string) (fix Fix) {
+	done := 0
+	for _, at := range quotedPattern().FindAllStringSubmatchIndex(text, -1) {
+		label := text[max(at[2], 0):max(at[3], 0)] // both indexes are -1 without a label
+		fix, done = append(fix.add(text[done:at[0]]), Part{text[at[4]:at[5]], true, label}), at[1]
+	}
+	return fix.add(text[done:])
+}
+
+// ParseAgentFix is like ParseReleasedFix, for a text from the RPC. hosts is like Problem.Commands. A subcommand that
+// is missing from hosts runs on another host.
+func ParseAgentFix(text string, hosts map[string]string) Fix {
+	fix := ParseReleasedFix(text)
+	for i, part := range fix {
+		if at := findSubcommands(part.Text); at != nil && part.IsCommand {
+			if host, isKnown := hosts[part.Text[at[0][0]:at[0][1]]]; !isKnown || host != "" {
+				fix[i].Host = cmp.Or(host, hostOther)
+			}
+		}
+	}
+	return fix
+}
+
+// HostsOf returns the field Commands for p. If p names hosts, all its commands run on another host.
+func HostsOf(p Problem) map[string]string {
+	hosts := make(map[string]string)
+	for _, part := range FixOf(&p) {
+		if len(p.Nodes) > 0 {
+			part.Host = hostOther
+		}
+		for _, at := range findSubcommands(part.Text) {
+			if part.IsCommand {
+				hosts[part.Text[at[0]:at[1]]] = part.Host
+			}
+		}
+	}
+	return hosts
+}
+
+// Labeled returns the fix as the methods Step do: a label such as "keeper: " precedes each command for another host.
+func (f Fix) Labeled() (text string) {
+	for _, part := range f {
+		if part.Host != "" {
+			part.Text = part.Host + ": " + part.Text
+		}
+		text += Fix{part}.String()
+	}
+	return text
+}
 
 // CodeOfOlderText returns the code for a description that an agent of an earlier release has written.
 func CodeOfOlderText(description string) string {

@@ -2,8 +2,8 @@
 // `ui` carry a [Problem].
 //
 // The files of_*.go declare each kind of problem once, with a stable code, a severity, a text and a [Fix]. Code that
-// finds a problem calls [Declaration.New], and code that reacts to a problem compares its code. Only older.go reads
-// sentences, because agents of earlier releases send no codes.
+// finds a problem calls [Declaration.New], and code that reacts to a problem compares its code. [New] adds a fix to any
+// other error. Only older.go reads sentences, because released formats carry only text.
 package problem
 
 import (
@@ -14,13 +14,12 @@ import (
 
 // Problem is a fault with its cause and its fix. A pointer to a Problem is an error.
 type Problem struct {
-	Code  string // stable name of the kind of problem; empty for most errors
-	Err   error  // the failure of a call; nil for a lasting condition
-	What  string // description; if empty, the text of Err
-	Cause string // likely cause; empty if unknown on this host
-	// Next is the fix as text. Inside this module, a command in it may begin with a host label such as "keeper: ".
-	Next     string
-	Commands map[string]string // host for each secgossip subcommand in Next, if Next has lost its labels
+	Code     string            // stable name of the kind of problem
+	Err      error             // the failure of a call; nil for a lasting condition
+	What     string            // description; if empty, the text of Err
+	Cause    string            // likely cause; empty if unknown on this host
+	Next     string            // the fix as text, with its commands in backquotes
+	Commands map[string]string // host for each secgossip subcommand in Next; set in lists of problems
 	Severity Severity
 	Kind     Kind
 	// Nodes holds the names of the affected hosts. It is empty for the whole cluster and for the local host.
@@ -29,8 +28,8 @@ type Problem struct {
 	// Unanswered reports whether the only symptom is that members do not answer.
 	Unanswered bool
 
-	key         string // see KeyOf
-	labeledNext string // Next as it was before RemoveHostLabels
+	key string // see KeyOf
+	fix Fix    // see FixOf
 }
 
 // Severity is the urgency of a problem.
@@ -73,10 +72,15 @@ func (p Problem) String() string {
 
 // Step returns the fix, preceded by the names in Nodes. The fix of an error has labels, such as "keeper: ", that name
 // the host on which a command must run.
-func (p Problem) Step() string { return p.hostPrefix("on ") + cmp.Or(p.labeledNext, p.Next) }
+func (p Problem) Step() string {
+	if p.Err != nil && p.fix != nil {
+		return p.fix.Labeled()
+	}
+	return p.hostPrefix("on ") + p.Next
+}
 
 // Hint returns the fix as plain text, without the labels of Step.
-func (p *Problem) Hint() string { return PlainHint(p.Next) }
+func (p *Problem) Hint() string { return p.Next }
 
 func (p Problem) hostPrefix(preposition string) string {
 	const most = 8

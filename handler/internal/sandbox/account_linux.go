@@ -65,7 +65,7 @@ func lookupUser(name string) (uid, gid int, err error) {
 			return uid, uid, nil
 		}
 		if accounts.IsUnknown(err) {
-			err = problem.WithFix(err, problem.Do("correct the name, or create the user with useradd --system"))
+			err = problem.WithFix(err, "correct the name, or create the user with useradd --system")
 		}
 		return 0, 0, fmt.Errorf("handler user %q: %w", name, err)
 	}

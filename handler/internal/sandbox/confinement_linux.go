@@ -104,7 +104,7 @@ func New(config Config) (*Confinement, error) {
 	}
 	if limit := OpenFilesAllowed(); c.permissions.OpenFiles > limit {
 		report(problem.WithFix(fmt.Errorf("open-files %d: the agent itself may open %d", config.OpenFiles, limit),
-			problem.Do("LimitNOFILE={1} in its unit"), config.OpenFiles))
+			"LimitNOFILE={} in its unit", config.OpenFiles))
 	}
 	report(c.checkScratchRoot())
 	for _, path := range config.PrivatePaths {
@@ -161,8 +161,8 @@ func resolveScratchRoot(path string, agentUID int) (string, error) {
 		return "", fmt.Errorf("%q is not a directory", path)
 	}
 	if err := unix.Access(found.path, unix.W_OK|unix.X_OK); err != nil {
-		return "", problem.WithFix(fmt.Errorf("%q: %w", path, err),
-			problem.Do("mount a tmpfs on it (--tmpfs {1})"), shell.Quote(path))
+		return "", problem.WithFix(fmt.Errorf("%q: %w", path, err), "mount a tmpfs on it (--tmpfs {})",
+			shell.Quote(path))
 	}
 	return found.path, nil
 }
@@ -181,7 +181,7 @@ func (c *Confinement) checkWritable(path string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return problem.WithFix(fmt.Errorf("writable path %q does not exist", path),
-			problem.Run("install -d -o {1} {2}"), c.account.uid, physical)
+			"{}", problem.Here("install -d -o {1} {2}", c.account.uid, physical))
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}
@@ -212,7 +212,7 @@ func (c *Confinement) readableRoots() []string {
 func (c *Confinement) checkReadable(path string) error {
 	physical, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return problem.WithFix(fmt.Errorf("readable path: %w", err), problem.Do("name a path that exists"))
+		return problem.WithFix(fmt.Errorf("readable path: %w", err), "name a path that exists")
 	}
 	for _, private := range c.privatePaths {
 		if IsPathWithin(physical, private) {

@@ -10,10 +10,10 @@ import (
 )
 
 func TestFailureOfTheShimKeepsItsKindAndItsFix(t *testing.T) {
-	sent := problem.WithFix(errors.New("it may not run"), problem.Run("chmod a+x {1}"), "/a b")
+	sent := problem.WithFix(errors.New("it may not run"), "{}", problem.Here("chmod a+x {1}", "/a b"))
 	got := decodeFailure(encodeFailure(sent))
-	if text, fix := problem.Split(got); text != "it may not run" || fix.Hint != "`chmod a+x '/a b'`" {
-		t.Errorf("got %q with the fix %q, want %q", text, fix.Hint, sent)
+	if text, fix := problem.Split(got); text != "it may not run" || !fix.Fix.Equal(problem.Here("chmod a+x '/a b'")) {
+		t.Errorf("got %q with the fix %q, want %q", text, fix, sent)
 	}
 	for _, detail := range []string{"refused", strings.Repeat("x", 3*maxStatusSize)} {
 		status := encodeFailure(newNamespaceError(fmt.Errorf("%w: %s", errMountProc, detail)))

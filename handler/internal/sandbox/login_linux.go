@@ -36,7 +36,7 @@ func (c *Confinement) applyLogin(config Config) error {
 	}
 	if _, err := os.Stat(found.HomeDir); err != nil {
 		return problem.WithFix(fmt.Errorf("handler %q: home of user %q: %w", c.name, found.Username, err),
-			problem.Do("set `user` (handler-user) to a user that has a home"))
+			"set `user` (handler-user) to a user that has a home")
 	}
 	c.login = found
 	if len(c.readablePaths) > 0 {

@@ -57,8 +57,7 @@ func openProgram(path string, agentUID int) (*program, error) {
 	if err := p.openInterpreter(agentUID); err != nil {
 		p.close()
 		if errors.Is(err, fs.ErrNotExist) {
-			err = problem.WithFix(err,
-				problem.Do("correct the first line of {1}, or install the interpreter"), shell.Quote(path))
+			err = problem.WithFix(err, "correct the first line of {}, or install the interpreter", shell.Quote(path))
 		}
 		return nil, fmt.Errorf("interpreter of %q: %w", path, err)
 	}
@@ -105,7 +104,7 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	case found.stat.Mode&unix.S_IFMT != unix.S_IFREG:
 		return nil, fmt.Errorf("%q is not a regular file", path)
 	case found.stat.Mode&0o111 == 0:
-		return nil, problem.WithFix(fmt.Errorf("%q is not executable", path), problem.Run("chmod +x {1}"), path)
+		return nil, problem.WithFix(fmt.Errorf("%q is not executable", path), "{}", problem.Here("chmod +x {1}", path))
 	}
 	file, err := found.reopenFile(unix.O_RDONLY)
 	if err != nil {
@@ -121,8 +120,8 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	if err != nil {
 		file.Close()
 		if errors.Is(err, errCRLF) {
-			err = problem.WithFix(err, problem.Do("save it with Unix line ends, or run {}",
-				problem.Here(`sed -i 's/\r$//' {1}`)), found.path)
+			err = problem.WithFix(err, "save it with Unix line ends, or run {}",
+				problem.Here(`sed -i 's/\r$//' {1}`, found.path))
 		}
 		return nil, fmt.Errorf("%q: %w", path, err)
 	}
@@ -152,6 +151,6 @@ func checkMountAllowsExec(fd int, path string) error {
 		return nil
 	}
 	return problem.WithFix(fmt.Errorf("%q is on a file system that is mounted with noexec", path),
-		problem.Do("move it to another file system, or run {}",
-			problem.Here(`mount -o remount,exec "$(findmnt -fno TARGET -T {1})"`)), path)
+		"move it to another file system, or run {}",
+		problem.Here(`mount -o remount,exec "$(findmnt -fno TARGET -T {1})"`, path))
 }

@@ -65,7 +65,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 	if missing := c.missingLayers(layers); len(missing) > 0 && !c.isReduced {
 		return nil, problem.WithFix(
 			fmt.Errorf("handler %q: confinement does not hold: %s", c.name, strings.Join(missing, "; ")),
-			problem.Do("remove the cause, or use --handler-sandbox reduced"))
+			"remove the cause, or use --handler-sandbox reduced")
 	}
 	return layers, nil
 }

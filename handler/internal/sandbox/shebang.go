@@ -39,7 +39,7 @@ func parseShebang(start []byte) (*shebang, error) {
 	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
 		if bytes.HasPrefix(start, []byte(mark)) {
 			return nil, problem.WithFix(errors.New("it begins with a byte-order mark, which hides its first line"),
-				problem.Do("save it as UTF-8 without one"))
+				"save it as UTF-8 without one")
 		}
 	}
 	rest, ok := bytes.CutPrefix(start, []byte("#!"))

@@ -191,7 +191,7 @@ func checkAccess(spec *spec, program, script int) error {
 	}
 	if err := unix.Access(fdPath(program), unix.X_OK); err != nil {
 		return problem.WithFix(fmt.Errorf("uid %d may not execute %q: %w", spec.UID, spec.InPlaceOf, err),
-			problem.Run("chmod a+x {1}"), spec.InPlaceOf)
+			"{}", problem.Here("chmod a+x {1}", spec.InPlaceOf))
 	}
 	if spec.Script {
 		if err := checkMountAllowsExec(script, spec.Program); err != nil {
@@ -205,12 +205,11 @@ func checkAccess(spec *spec, program, script int) error {
 		switch err := unix.Access(path, unix.W_OK); {
 		case errors.Is(err, unix.EROFS):
 			return problem.WithFix(fmt.Errorf("%q is read-only for the agent", path),
-				problem.Do("add {1} under [Service] with {}, and restart the agent; "+
-					"without systemd, mount the path writable",
-					problem.Here("systemctl edit secgossip")), shell.Quote("ReadWritePaths="+path))
+				"add {} under [Service] with {}, and restart the agent; without systemd, mount the path writable",
+				shell.Quote("ReadWritePaths="+path), problem.Here("systemctl edit secgossip"))
 		case err != nil:
 			return problem.WithFix(fmt.Errorf("uid %d may not write to %q: %w", spec.UID, path, err),
-				problem.Run("chown -R {1} {2}"), spec.UID, path)
+				"{}", problem.Here("chown -R {1} {2}", spec.UID, path))
 		}
 	}
 	return nil
@@ -220,7 +219,7 @@ func checkAccess(spec *spec, program, script int) error {
 func checkScriptMode(spec *spec, script int, access uint32) error {
 	if err := unix.Access(fdPath(script), access); err != nil {
 		return problem.WithFix(fmt.Errorf("uid %d may not read and execute it: %w", spec.UID, err),
-			problem.Run("chmod a+rx {1}"), spec.Program)
+			"{}", problem.Here("chmod a+rx {1}", spec.Program))
 	}
 	return nil
 }

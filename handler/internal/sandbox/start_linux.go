@@ -132,14 +132,13 @@ func (s *shim) startShim() (err error) {
 	if err := <-started; err != nil {
 		if isDeathSignalRefused() {
 			return problem.WithFix(fmt.Errorf("starting the shim: %w", err),
-				problem.Do("allow PR_SET_PDEATHSIG in the filter of system calls"))
+				"allow PR_SET_PDEATHSIG in the filter of system calls")
 		}
 		if sys.Cloneflags != 0 {
 			return newNamespaceError(fmt.Errorf("starting the shim: %w", err))
 		}
 		return problem.WithFix(fmt.Errorf("starting the shim as uid %d: %w", s.c.account.uid, err),
-			problem.Do("{}, and let the agent have CAP_SETUID and CAP_SETGID", problem.Here("chmod a+x {1}")),
-			ownPath())
+			"{}, and let the agent have CAP_SETUID and CAP_SETGID", problem.Here("chmod a+x {1}", ownPath()))
 	}
 	return nil
 }

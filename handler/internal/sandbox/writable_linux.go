@@ -63,9 +63,9 @@ func resolveRootOwnedLinks(path string) (string, error) {
 				target = "the path without symlinks"
 			}
 			return "", problem.WithFix(fmt.Errorf(
-				"writable path %q goes through the symlink %q, which a user other than root could redirect",
-				path, next),
-				problem.Do("name {1}, or a folder that contains the link and its target"), target)
+				"writable path %q goes through the symlink %q, which a user other than root could redirect", path,
+				next),
+				"name {}, or a folder that contains the link and its target", target)
 		}
 		target, err := os.Readlink(next)
 		if err != nil {

@@ -28,11 +28,11 @@ var errOutOfBounds = errors.New("a field of the message is out of bounds")
 
 // Error is an error of the other process.
 type Error struct {
-	Code    string // code of the problem, or empty
+	Code    string // code of the problem
 	Text    string
-	Hint    string // the hint, in the encoding of package problem
-	IsSetup bool   // the error wraps ErrSetup
-	IsBusy  bool   // the function did not run, because its Pool was full
+	Fix     problem.Fix
+	IsSetup bool // the error wraps ErrSetup
+	IsBusy  bool // the function did not run, because its Pool was full
 }
 
 // NewError converts err for the link. It returns nil for nil.
@@ -41,31 +41,25 @@ func NewError(err error) *Error {
 		return same
 	}
 	e := &Error{
-		Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(problem.LabeledHintOf(err), MaxText),
+		Code: problem.New(err, "").Code, Text: TruncateText(err.Error(), MaxText), Fix: problem.FixOf(err),
 		IsSetup: errors.Is(err, ErrSetup),
 	}
-	if found := problem.Find(err); found != nil {
-		e.Code = found.Code
+	if !e.isValid() {
+		e.Fix = problem.Do(TruncateText(e.Fix.String(), MaxText))
 	}
 	return e
 }
 
 func (e *Error) Error() string { return e.Text }
 
-// Step returns the hint for the operator, including the labels that name the host on which each command must run.
-func (e *Error) Step() string { return e.Hint }
-
-// Unwrap returns a Problem with the code of the original error, or nil if that error had no code.
+// Unwrap returns a Problem with the code and the fix of the original error.
 func (e *Error) Unwrap() error {
-	if e.Code == "" {
-		return nil
-	}
-	return &problem.Problem{Code: e.Code, What: e.Text, Next: e.Hint}
+	return problem.DeclarationOf(e.Code).Wrap(errors.New(e.Text), "{}", e.Fix)
 }
 
 // Is reports whether target is ErrSetup and the original error wraps it.
 func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 
 func (e *Error) isValid() bool {
-	return e == nil || areTextsWithinSize(MaxText, e.Code, e.Text, e.Hint)
+	return e == nil || areTextsWithinSize(MaxText, e.Code, e.Text, e.Fix.Labeled())
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // closedPipe simulates a pipe whose other end was closed right after it sent some data.
@@ -46,7 +47,7 @@ func samples() []sample {
 		messageSample(&ReadyNotice{Addr: []byte{192, 0, 2, 1}, Port: 7946}),
 		messageSample(&WaitNotice{Setting: "bind", Address: "10.9.0.3:7946", IsInUse: true}),
 		messageSample(&Health{AliveCount: 3, Problems: []string{"the clock is wrong"}}),
-		messageSample(&ExitStatus{Error: &Error{Text: "not started", Hint: "try", IsSetup: true}}),
+		messageSample(&ExitStatus{Error: &Error{Text: "not started", Fix: problem.Do("try"), IsSetup: true}}),
 		messageSample(&SignedEvent{Raw: raw, Origin: "web-1", Payload: make([]byte, 300), Number: 7}),
 		messageSample(&Query{QueryID: "00", Raw: raw, Deadline: 1 << 41}),
 		messageSample(&Members{Event: "member-join", Members: []Member{{Name: "web-1", Addr: []byte{192, 0, 2, 1}, Tags: tags}, {Name: "web-2"}}}),

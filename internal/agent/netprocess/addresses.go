@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -199,16 +198,13 @@ func explainListenError(flag string, addr netip.AddrPort, err error) error {
 	return fmt.Errorf("%w: %w", link.ErrSetup, err)
 }
 
-func portInUseError(flag string, addr netip.AddrPort) *homedir.Problem {
-	return &homedir.Problem{
-		Err:  fmt.Errorf("address %s is already in use%.0w", addr, syscall.EADDRINUSE),
-		Next: fmt.Sprintf("another agent may be running here; stop it, or name another address by --%s", flag),
-	}
+func portInUseError(flag string, addr netip.AddrPort) *problem.Problem {
+	return problem.CannotListen.Wrap(fmt.Errorf("address %s is already in use%.0w", addr, syscall.EADDRINUSE),
+		"another agent may be running here; stop it, or name another address by --{}", flag)
 }
 
 func portDeniedError(flag string, addr netip.AddrPort, err error) error {
-	return &homedir.Problem{
-		Err:  fmt.Errorf("address %s: %w", addr, err),
-		Next: fmt.Sprintf("the agent drops root privileges before it listens: name a port from 1024 on by --%s, or allow that port for all users: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, addr.Port()),
-	}
+	return problem.CannotListen.Wrap(fmt.Errorf("address %s: %w", addr, err),
+		"the agent drops root privileges before it listens: name a port from 1024 on by --{}, or allow that port for "+
+			"all users: {}", flag, problem.Here("sysctl net.ipv4.ip_unprivileged_port_start={1}", addr.Port()))
 }

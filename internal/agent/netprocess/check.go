@@ -56,10 +56,11 @@ func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
 			taken := portInUseError(port.flag, port.addr)
 			pid := ports.Listener(port.addr.String())
 			if pid == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
-				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
+				problem.SetFix(taken,
+					problem.Do("two settings name this port: bind, rpc-addr and metrics-addr need one each"))
 			} else {
 				program := ports.Program(port.addr.String())
-				taken.Next = ports.AppendProgramToHint(taken.Next, program)
+				problem.SetFix(taken, ports.AppendProgramToFix(problem.FixOf(taken), program))
 				if program != "" && pid != "" {
 					held := problem.AddressHeld.New(taken.Err, program, pid, port.flag)
 					held.Err, taken.Err = taken.Err, &held

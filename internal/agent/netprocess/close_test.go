@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/keyring"
 )
@@ -118,8 +119,8 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 
 func TestMissingHomeIsASetupError(t *testing.T) {
 	_, err := Start(homedir.Home(filepath.Join(t.TempDir(), "missing")), loopback.Settings(), io.Discard)
-	var problem *homedir.Problem
-	if !errors.Is(err, link.ErrSetup) || !errors.As(err, &problem) || problem.Hint() == "" {
+	var hinted *problem.Problem
+	if !errors.Is(err, link.ErrSetup) || !errors.As(err, &hinted) || hinted.Hint() == "" {
 		t.Errorf("got %v, want %v with what to do", err, link.ErrSetup)
 	}
 }

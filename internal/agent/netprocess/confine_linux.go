@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/confine"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -38,7 +38,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			if err := dir.SetOwners(order.UID, order.GID); err != nil {
 				err = fmt.Errorf("changing the owner of %s to user %d: %w", dir, order.UID, err)
 				if errors.Is(err, fs.ErrPermission) {
-					err = &homedir.Problem{Err: err, Next: rootCapabilitiesHint}
+					err = problem.New(err, rootCapabilitiesHint)
 				}
 				return nil, err
 			}
@@ -100,10 +100,7 @@ func switchUser(uid, gid int) error {
 		err = syscall.Setresuid(uid, uid, uid)
 	}
 	if err != nil {
-		return &homedir.Problem{
-			Err:  fmt.Errorf("switching to user %d: %w", uid, err),
-			Next: rootCapabilitiesHint,
-		}
+		return problem.New(fmt.Errorf("switching to user %d: %w", uid, err), rootCapabilitiesHint)
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/discover"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
@@ -62,9 +61,9 @@ func (p *process) joinConfigured() error {
 // hint for that case is used instead.
 func (p *process) explainJoinError(err error, hint string) error {
 	if out := p.node.ShutOut(); out != nil {
-		return &homedir.Problem{Err: fmt.Errorf("%w (%w)", out, err), Next: out.Step()}
+		return problem.New(fmt.Errorf("%w (%w)", out, err), "{}", problem.FixOf(out))
 	}
-	return &homedir.Problem{Err: err, Next: hint}
+	return problem.New(err, hint)
 }
 
 // joinTargets resolves addresses, DNS names and discovery providers, and joins the resulting addresses. It

@@ -10,7 +10,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/metrics"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -53,10 +52,9 @@ func (p *process) listenMetrics(options startOptions) error {
 const metricsAddrSetting = "metrics-addr"
 
 func explainMetricsError(err error) error {
-	return &homedir.Problem{
-		Err:  problem.InSetting(metricsAddrSetting, fmt.Errorf("%s: %w", metricsAddrSetting, err)),
-		Next: "name another address or socket by --metrics-addr",
-	}
+	return problem.CannotListen.Wrap(
+		problem.InSetting(metricsAddrSetting, fmt.Errorf("%s: %w", metricsAddrSetting, err)),
+		"name another address or socket by --metrics-addr")
 }
 
 // metricsSocketFolder returns the folder of the metrics socket, or "" if there is no such socket. The agent

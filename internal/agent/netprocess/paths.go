@@ -1,10 +1,12 @@
 package netprocess
 
 import (
+	"errors"
 	"io"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // pathRewriter replaces the /proc/self/fd paths of the home and the state directory with their real paths, in
@@ -22,8 +24,8 @@ func (r pathRewriter) rewrite(text string) string {
 func (r pathRewriter) convertErrorForRunner(err error) *link.Error {
 	e := link.NewError(err)
 	if e != nil {
-		e.Text, e.Hint = link.TruncateText(r.rewrite(e.Text), link.MaxText),
-			link.TruncateText(r.rewrite(e.Hint), link.MaxText)
+		rewritten := link.NewError(problem.New(errors.New(r.rewrite(e.Text)), "{}", e.Fix.Map(r.rewrite)))
+		e.Text, e.Fix = rewritten.Text, rewritten.Fix // within the limits again
 	}
 	return e
 }

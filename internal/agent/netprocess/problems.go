@@ -84,7 +84,8 @@ func (p *process) localProblems() []problem.Problem {
 		all = append(all, problem.RestartNeeded.New(strings.Join(status.Restart, ", ")))
 	}
 	for i, found := range all {
-		all[i].What, all[i].Next = p.options.paths.rewrite(found.What), p.options.paths.rewrite(found.Next)
+		all[i].What = p.options.paths.rewrite(found.What)
+		problem.SetFix(&all[i], problem.FixOf(&found).Map(p.options.paths.rewrite))
 	}
 	return all
 }
@@ -98,7 +99,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
 	if h.Problem != nil {
 		p := problem.DeclarationOf(h.Problem.Code).New(name, h.Problem.Text)
-		p.Next = h.Problem.Hint
+		problem.SetFix(&p, h.Problem.Fix)
 		all = append(all, p)
 	} else { // failed runs add no information for a degraded handler
 		all = append(all, failedRunProblems(name, shown.GetFilters(), h.Failures)...)

@@ -40,7 +40,7 @@ func TestProblemsAreListedUntilCleared(t *testing.T) {
 
 func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	now := time.Now()
-	slow := &link.Error{Code: problem.HandlerSlow.Code, Text: "it creeps", Hint: "hurry"}
+	slow := &link.Error{Code: problem.HandlerSlow.Code, Text: "it creeps", Fix: problem.Do("hurry")}
 	failing := []link.Failure{{Event: "user:deploy", Time: now.UnixMicro(), Reason: "exit code 3"}}
 	for _, test := range []struct {
 		handler    link.Handler

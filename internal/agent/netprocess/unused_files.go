@@ -19,12 +19,13 @@ const maxUnusedFileProblems = 3
 // agent skips. An operator may have disabled such a file on purpose, so it raises no alert.
 func unusedFileProblems(report *link.Report) (all []problem.Problem) {
 	for _, file := range report.UnusedFiles {
+		fix := problem.ParseReleasedFix(file.Record.GetFix())
 		switch {
 		case file.MayBeIntended, len(all) == maxUnusedFileProblems:
 		case file.IsUnapplied:
-			all = append(all, problem.ReloadNeeded.New(file.Record.GetReason(), file.Record.GetFix()))
+			all = append(all, problem.ReloadNeeded.New(file.Record.GetReason(), fix))
 		default:
-			all = append(all, problem.FileSkipped.New(file.Record.GetReason(), file.Record.GetFix()))
+			all = append(all, problem.FileSkipped.New(file.Record.GetReason(), fix))
 		}
 	}
 	return all

@@ -10,6 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
@@ -40,10 +41,8 @@ func Check(home homedir.Home, chosen settings.Settings) error {
 func checkStateDir(home homedir.Home, setting string) error {
 	dir := home.StateDir(setting)
 	if by := homedir.Home(dir).LockedBy(); dir != home.DefaultStateDir() && by != "" && by != home.LockedBy() {
-		return &homedir.Problem{
-			Err:  fmt.Errorf("another agent is running with %s: process %s", dir, by),
-			Next: "two homes cannot share a state directory: name another by --state-dir",
-		}
+		return problem.New(fmt.Errorf("another agent is running with %s: process %s", dir, by),
+			"two homes cannot share a state directory: name another by --state-dir")
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 const (
@@ -151,10 +151,7 @@ func lastBytes(text []byte, limit int) []byte { return text[max(0, len(text)-lim
 // addMissingProgramHint adds a hint to a "file does not exist" error from package handler.
 func addMissingProgramHint(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return &homedir.Problem{
-			Err:  err,
-			Next: "name a program that exists, by its absolute path",
-		}
+		return problem.New(err, "name a program that exists, by its absolute path")
 	}
 	return err
 }

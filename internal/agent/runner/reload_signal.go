@@ -12,7 +12,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -49,7 +48,7 @@ func recordReload() (done func(ReloadResult, error) error) {
 		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
-			record.Hint = problem.PlainHint(problem.LabeledHintOf(err))
+			record.Hint = problem.FixOf(err).String()
 		}
 		return errors.Join(begun, record.write(dir))
 	}
@@ -83,10 +82,10 @@ const reloadPollInterval = 20 * time.Millisecond
 func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	dir := os.Getenv(runtimeDirectoryVariable)
 	if dir == "" {
-		return ReloadResult{}, &homedir.Problem{
-			Err:  fmt.Errorf("%w: no runtime directory in which the agent could report the reload", link.ErrSetup),
-			Next: "this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use `secgossip reload`",
-		}
+		return ReloadResult{}, problem.New(
+			fmt.Errorf("%w: no runtime directory in which the agent could report the reload", link.ErrSetup),
+			"this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use {}",
+			problem.Here("secgossip reload"))
 	}
 	// Remember the current record, because a reload in progress may have read the old settings.
 	before, err := lastReload(dir)
@@ -107,7 +106,8 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		}
 		if current.IsDone && !current.StartedAt.Equal(before.StartedAt) {
 			if current.Problem != "" {
-				return current.Result, &homedir.Problem{Err: errors.New(current.Problem), Next: current.Hint}
+				return current.Result, problem.New(errors.New(current.Problem),
+					"{}", problem.ParseReleasedFix(current.Hint))
 			}
 			return current.Result, nil
 		}

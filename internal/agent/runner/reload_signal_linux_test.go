@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // A reload that was already in progress may have read the old settings, so ReloadBySignal must ignore its
@@ -26,14 +26,14 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 		if err := early(ReloadResult{}, nil); err != nil {
 			t.Error(err)
 		}
-		refused := &homedir.Problem{Err: errors.New("no such setting"), Next: "correct it"}
+		refused := problem.New(errors.New("no such setting"), "correct it")
 		if err := recordReload()(ReloadResult{}, refused); err != nil {
 			t.Error(err)
 		}
 	})
 	_, err := ReloadBySignal(t.Context(), os.Getpid())
 	agent.Wait() // the write ends after its file appears
-	if got, ok := errors.AsType[*homedir.Problem](err); !ok || got.Error() != "no such setting" || got.Next != "correct it" {
+	if got, ok := errors.AsType[*problem.Problem](err); !ok || got.Error() != "no such setting" || got.Next != "correct it" {
 		t.Errorf("got %v, want the reason and the hint", err)
 	}
 }

@@ -186,7 +186,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				r.drainHandlers(gate, signals)
 			}
 			if final, ok := err.(*link.Error); ok {
-				final.Hint = ports.AppendProgramToHint(final.Hint, r.addressHolder)
+				final.Fix = ports.AppendProgramToFix(final.Fix, r.addressHolder)
 			} else if errors.Is(err, io.EOF) {
 				err = errors.New("the network process ended by itself")
 			}

@@ -31,10 +31,10 @@ func (s *service) ListProblems(
 	return out, nil
 }
 
-// newRefusal returns the RPC error for err. If err has the code of a problem, a detail of the error carries the code.
+// newRefusal returns the RPC error for err. If err is a problem, a detail of the error carries its code.
 func newRefusal(status connect.Code, err error) error {
 	refusal := connect.NewError(status, err.Error())
-	if found := problem.Find(err); found != nil {
+	if found, ok := errors.AsType[*problem.Problem](err); ok {
 		detail, _ := connectproto.NewErrorDetail(&secgossipv1.Problem{Code: found.Code}) // WithDetail ignores nil
 		return refusal.WithDetail(detail)
 	}

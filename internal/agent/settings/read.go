@@ -170,11 +170,11 @@ func (f *Files) merge(all []file) (Values, error) {
 	}
 	if len(mistakes) > 0 {
 		text := strings.Join(mistakes, "\n")
-		hinted := &problem.Problem{Err: &locatedError{&Mistakes{text: text}, text, firstFile}}
+		var fix problem.Fix
 		if hasSerfKey {
-			hinted.Next = "`secgossip import-serf FILE` translates settings of Serf"
+			fix = problem.Do("{} translates settings of Serf", problem.Here("secgossip import-serf FILE"))
 		}
-		return merged, hinted
+		return merged, problem.SettingsInvalid.Wrap(&locatedError{&Mistakes{text: text}, text, firstFile}, "{}", fix)
 	}
 	f.hadSettings = hasSettings
 	return merged, nil

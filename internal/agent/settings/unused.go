@@ -28,9 +28,7 @@ type UnusedFile struct {
 func (f UnusedFile) String() string { return problem.JoinFix(f.Reason, f.Fix) }
 
 // asError returns the reason and the fix as an error.
-func (f UnusedFile) asError() error {
-	return problem.WithFix(errors.New(f.Reason), problem.Do("{1}"), f.Fix)
-}
+func (f UnusedFile) asError() error { return problem.WithFix(errors.New(f.Reason), f.Fix) }
 
 // FiltersForAllNames returns the filters of an UnusedFile whose handlers are not known.
 func FiltersForAllNames() []handler.Filter {

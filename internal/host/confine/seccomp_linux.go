@@ -203,11 +203,11 @@ func CheckSeccompSupport() error {
 	case errno == unix.EPERM || errno == unix.EACCES: // the kernel itself returns neither for this operation
 		return problem.WithFix(errors.New("a filter of the service or container forbids the system call seccomp, "+
 			"which the sandbox of handlers needs"),
-			problem.Do("remove your SystemCallFilter= lines with {}, or allow the call in the container's profile",
-				problem.Here("systemctl edit secgossip")))
+			"remove your SystemCallFilter= lines with {}, or allow the call in the container's profile",
+			problem.Here("systemctl edit secgossip"))
 	case errno != 0 || nativeArch == 0:
 		return problem.WithFix(errors.New("this kernel cannot refuse system calls to handlers"),
-			problem.Do("a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced"))
+			"a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced")
 	}
 	return nil
 }

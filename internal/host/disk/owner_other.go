@@ -13,5 +13,5 @@ func Owner(fs.FileInfo) (user, group int, ok bool) { return 0, 0, false }
 
 // WithFixForRoot returns err with a general fix, because this platform has no root user.
 func WithFixForRoot(err error, _ string, _ int) error {
-	return problem.WithFixAfter(err, "; ", problem.Do("run this as that user"))
+	return problem.WithFixAfter(err, "; ", "run this as that user")
 }

@@ -26,11 +26,9 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 func WithFixForRoot(err error, path string, owner int) error {
 	if info, statErr := os.Stat(filepath.Dir(path)); statErr == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {
-			return problem.WithFix(err, problem.Do(
-				"if that user needs the file, put {} before this command; otherwise {}",
-				problem.Here("sudo -u {1}"), problem.Here("chown 0 {2}")), fmt.Sprint("#", owner), path)
+			return problem.WithFix(err, "if that user needs the file, put {} before this command; otherwise {}",
+				problem.Here("sudo -u {1}", fmt.Sprint("#", owner)), problem.Here("chown 0 {1}", path))
 		}
 	}
-	return problem.WithFixAfter(err, "; ",
-		problem.Do("run this as that user, or {}", problem.Here("chown 0 {1}")), path)
+	return problem.WithFixAfter(err, "; ", "run this as that user, or {}", problem.Here("chown 0 {1}", path))
 }

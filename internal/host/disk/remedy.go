@@ -7,27 +7,29 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // SuggestWriteFix returns a hint on how to fix a write error. For ENOSPC it distinguishes a lack of space from a lack
 // of inodes.
-func SuggestWriteFix(err error) string {
+func SuggestWriteFix(err error) problem.Fix {
 	folder := folderOf(err)
 	switch {
 	case errors.Is(err, syscall.ENOSPC) && isOutOfInodes(folder):
-		return "delete files there: the disk has room for data, but none for more files, as `df -i " +
-			shell.Quote(folder) + "` shows"
+		return problem.Do("delete files there: the disk has room for data, but none for more files, as {} shows",
+			problem.Here("df -i {1}", folder))
 	case errors.Is(err, syscall.ENOSPC):
-		return "free disk space there: `df -h " + shell.Quote(folder) + "` shows how much is left"
+		return problem.Do("free disk space there: {} shows how much is left", problem.Here("df -h {1}", folder))
 	case errors.Is(err, syscall.EDQUOT):
-		return "delete files there, or raise the quota of the agent's user"
+		return problem.Do("delete files there, or raise the quota of the agent's user")
 	case errors.Is(err, syscall.EROFS):
-		return "make the file system writable: `mount -o remount,rw`, or another volume for a container; after an error of the disk the kernel has made it read-only, as `dmesg` shows"
+		return problem.Do("make the file system writable: {}, or another volume for a container; after an error of "+
+			"the disk the kernel has made it read-only, as {} shows",
+			problem.Here("mount -o remount,rw"), problem.Here("dmesg"))
 	case errors.Is(err, fs.ErrPermission):
-		return "restart the agent as root, which gives its files to the right user"
+		return problem.Do("restart the agent as root, which gives its files to the right user")
 	}
-	return "fix the cause that the error names"
+	return problem.Do("fix the cause that the error names")
 }
 
 // folderOf returns the folder of the path in err, or "." if err contains no path.

@@ -14,7 +14,7 @@ func TestRemedyIsForTheCause(t *testing.T) {
 		syscall.ENOSPC: "free disk space", syscall.EDQUOT: "quota", syscall.EROFS: "read-only", syscall.EACCES: "right user", syscall.EIO: "the error names",
 	} {
 		named := fmt.Errorf("state: %w", &os.PathError{Op: "write", Path: filepath.Join(t.TempDir(), "x"), Err: err})
-		if got := SuggestWriteFix(named); !strings.Contains(got, want) {
+		if got := SuggestWriteFix(named).String(); !strings.Contains(got, want) {
 			t.Errorf("%v: got %q, want %q", err, got, want)
 		}
 	}
@@ -27,7 +27,7 @@ func TestRemedyDetectsMissingInodes(t *testing.T) {
 	for i := 0; err == nil && i < 10; i++ {
 		err = os.WriteFile(filepath.Join(folder, fmt.Sprint(i)), nil, 0o600)
 	}
-	if got := SuggestWriteFix(err); !strings.Contains(got, "df -i") {
+	if got := SuggestWriteFix(err).String(); !strings.Contains(got, "df -i") {
 		t.Errorf("%v: got %q", err, got)
 	}
 }

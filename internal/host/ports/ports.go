@@ -2,12 +2,12 @@
 // process. It works only on Linux.
 package ports
 
-import "fmt"
+import "github.com/secgossip/secgossip/internal/problem"
 
-// AppendProgramToHint appends the name of the program that occupies a port to hint, unless program is empty.
-func AppendProgramToHint(hint, program string) string {
+// AppendProgramToFix appends the name of the program that occupies a port to fix, unless program is empty.
+func AppendProgramToFix(fix problem.Fix, program string) problem.Fix {
 	if program == "" {
-		return hint
+		return fix
 	}
-	return fmt.Sprintf("%s; it is taken by %s", hint, program)
+	return problem.Do("{}; it is taken by {}", fix, program)
 }

@@ -27,7 +27,8 @@ var (
 	ErrRefused = errors.New("refused by the keeper")
 )
 
-const inviteAgainHint = "on the keeper, make another invitation: `keeper: secgossip invite NAME`"
+var inviteAgainHint = problem.Do("on the keeper, make another invitation: {}",
+	problem.OnKeeper("secgossip invite NAME"))
 
 // Enrollee is the client side of an enrollment: a host that has an invitation, but no identity yet.
 type Enrollee struct {
@@ -246,11 +247,9 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, addr netip.AddrP
 		if ahead < 0 {
 			side = "behind"
 		}
-		return nil, &problem.Problem{
-			Err: fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s",
-				ErrClock, ahead.Abs(), side, addr),
-			Next: "set the clock that is wrong, then paste the same line again: it was not used",
-		}
+		return nil, problem.New(fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s", ErrClock,
+			ahead.Abs(), side, addr),
+			"set the clock that is wrong, then paste the same line again: it was not used")
 	}
 	presented := conn.ConnectionState().PeerCertificates
 	trust, err := pki.FirstContact(hello.Root, presented)
@@ -269,10 +268,8 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, addr netip.AddrP
 
 // notKeeperError returns the error for a peer that failed the verification as the keeper.
 func notKeeperError(addr netip.AddrPort, err error) error {
-	return &problem.Problem{
-		Err:  fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, addr, err),
-		Next: "does the keeper have another address now? " + inviteAgainHint,
-	}
+	return problem.New(fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, addr, err),
+		"does the keeper have another address now? {}", inviteAgainHint)
 }
 
 // noConnectionError returns the error and the hint for a failed connection.
@@ -280,24 +277,19 @@ func noConnectionError(addr netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
 	case errors.Is(err, errno.ConnRefused):
-		return &problem.Problem{
-			Err:  fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, addr),
-			Next: withPrivateAddressHint(addr, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
-		}
+		return problem.New(fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, addr),
+			withPrivateAddressHint(addr, "is the keeper's agent running? If the keeper has another address now, "+
+				"correct `advertise` in its config.yaml, restart it and invite again"))
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout():
-		return &problem.Problem{
-			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, addr),
-			Next: withPrivateAddressHint(addr, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", addr.Port())),
-		}
+		return problem.New(fmt.Errorf("%w: no answer from %s", ErrUnreachable, addr),
+			withPrivateAddressHint(addr, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", addr.Port())))
 	case errors.Is(err, errno.HostUnreachable), errors.Is(err, errno.NetUnreachable),
 		errors.Is(err, errno.AddrNotAvailable):
 		next := "is this host connected to the network?"
 		if addr.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
-		return &problem.Problem{
-			Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, addr), Next: withPrivateAddressHint(addr, next),
-		}
+		return problem.New(fmt.Errorf("%w: no route to %s", ErrUnreachable, addr), withPrivateAddressHint(addr, next))
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, err)
 }
@@ -321,18 +313,14 @@ func (e *Enrollee) explainSilence(ctx context.Context, addr netip.AddrPort, err 
 		return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, err)
 	}
 	if ends := e.Invitation.Ends; e.Now().After(ends) {
-		return &problem.Problem{
-			Err: fmt.Errorf("%w: the invitation has expired, at %s",
-				ErrRefused, ends.Local().Format("15:04:05 MST on 2006-01-02")),
-			Next: inviteAgainHint,
-		}
+		return problem.New(fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused,
+			ends.Local().Format("15:04:05 MST on 2006-01-02")),
+			"{}", inviteAgainHint)
 	}
-	return &problem.Problem{
-		Err: fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation",
-			ErrUnreachable, addr),
-		Next: "was another line made for that name later, or by another keeper? then use that one. Otherwise, " +
-			inviteAgainHint,
-	}
+	return problem.New(fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation",
+		ErrUnreachable, addr),
+		"was another line made for that name later, or by another keeper? then use that one. Otherwise, {}",
+		inviteAgainHint)
 }
 
 func isConnectionClosed(err error) bool {
@@ -347,11 +335,10 @@ func isConnectionClosed(err error) bool {
 // clientRefusalError returns the error and the hint for a CannotSign refusal to a host that is already a node and asked
 // only for a client identity.
 func clientRefusalError(a *Answer) error {
-	return &problem.Problem{
-		Err: fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q",
-			ErrRefused, a.Detail),
-		Next: "the line was not used. For a client, make one by `keeper: secgossip invite client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
-	}
+	return problem.New(
+		fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
+		"the line was not used. For a client, make one by {} on a keeper. To enroll this node again, move its home "+
+			"away first", problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
 }
 
 // refusalError returns the error and the hint for a keeper's refusal. isShared is true if the invitation is
@@ -359,39 +346,32 @@ func clientRefusalError(a *Answer) error {
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case NameMismatch:
-		return &problem.Problem{
-			Err:  fmt.Errorf("%w: the invitation is not for a host of this name: %q", ErrRefused, a.Detail),
-			Next: "name this host by --node, or invite it by its name",
-		}
+		return problem.New(fmt.Errorf("%w: the invitation is not for a host of this name: %q", ErrRefused, a.Detail),
+			"name this host by --node, or invite it by its name")
 	case Full:
-		return &problem.Problem{
-			Err:  fmt.Errorf("%w: the invitation has served all hosts that it was for: %q", ErrRefused, a.Detail),
-			Next: "are all of them yours? `secgossip members` lists them. Then make another invitation on the keeper",
-		}
+		return problem.New(
+			fmt.Errorf("%w: the invitation has served all hosts that it was for: %q", ErrRefused, a.Detail),
+			"are all of them yours? {} lists them. Then make another invitation on the keeper",
+			problem.Here("secgossip members"))
 	case Used:
-		return &problem.Problem{
-			Err:  fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
-			Next: "if that was not you, another person has read the line: on the keeper, run `keeper: secgossip evict NAME` with that name. Then make another invitation",
-		}
+		return problem.New(fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
+			"if that was not you, another person has read the line: on the keeper, run {} with that name. Then make "+
+				"another invitation", problem.OnKeeper("secgossip evict NAME"))
 	case Ended:
 		if a.Detail != "" {
-			return &problem.Problem{
-				Err:  fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail),
-				Next: inviteAgainHint,
-			}
+			return problem.New(fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail),
+				"{}", inviteAgainHint)
 		}
-		return &problem.Problem{Err: fmt.Errorf("%w: the invitation has expired", ErrRefused), Next: inviteAgainHint}
+		return problem.New(fmt.Errorf("%w: the invitation has expired", ErrRefused), "{}", inviteAgainHint)
 	case Taken:
-		next := "invite this host by another name, or stop and evict the host that has it"
+		next := problem.Do("invite this host by another name, or stop and evict the host that has it")
 		if isShared {
 			// Evicting the other host would also close the shared invitation, if that host has used it.
-			next = "run `secgossip enroll --node NAME` with another name and the same line. " +
-				"A shared invitation gives out each name once, so put the id of the instance into the name"
+			next = problem.Do("run {} with another name and the same line. A shared invitation gives out each name "+
+				"once, so put the id of the instance into the name", problem.Here("secgossip enroll --node NAME"))
 		}
-		return &problem.Problem{Err: fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), Next: next}
+		return problem.New(fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), "{}", next)
 	}
-	return &problem.Problem{
-		Err:  fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail),
-		Next: "see the log of the keeper's agent for details",
-	}
+	return problem.New(fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail),
+		"see the log of the keeper's agent for details")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/authority"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -112,7 +113,7 @@ func (h Home) readOrdinaryNode(trust *pki.Trust, dir StateDir) (*pki.Credential,
 		return nil, err
 	}
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return nil, &Problem{Err: err, Next: "run this as that user, so that the agent can read the issuing key"}
+		return nil, problem.New(err, "run this as that user, so that the agent can read the issuing key")
 	}
 	own, err := trust.ReadVerified(files.Credential)
 	if err != nil {

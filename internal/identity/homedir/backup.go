@@ -12,10 +12,12 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -196,11 +198,9 @@ func (a *archive) addFile(path, name string) {
 		a.largestPath, a.largestSize = path, info.Size()
 	}
 	if err == nil && info.Size()+int64(a.buffer.Len()) > keyring.MaxArchive {
-		err = &Problem{
-			Err: fmt.Errorf("there is more to back up than %d MiB; %s alone has %d",
-				keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
-			Next: "move unrelated files out of the home",
-		}
+		err = problem.New(fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20,
+			a.largestPath, a.largestSize>>20),
+			"move unrelated files out of the home")
 	}
 	var content []byte
 	if err == nil {
@@ -261,8 +261,8 @@ func (a *archive) close() ([]byte, error) {
 func WriteBackup(path string, sealed []byte) error {
 	err := writeSecret(path, sealed)
 	if errors.Is(err, fs.ErrNotExist) {
-		next := fmt.Sprintf("nothing was changed; create the folder %q, or name another file", filepath.Dir(path))
-		return &Problem{Err: err, Next: next}
+		folder := strconv.Quote(filepath.Dir(path))
+		return problem.New(err, "nothing was changed; create the folder {}, or name another file", folder)
 	}
 	return err
 }

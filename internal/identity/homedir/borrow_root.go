@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Commands with --root-file borrow the root key: they restore it from a backup, use it, and remove it again.
@@ -54,10 +55,8 @@ func (h Home) LockRoot(ctx context.Context) (release func(), err error) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return nil, ErrInterrupted
 			}
-			return nil, &Problem{
-				Err:  fmt.Errorf("another command uses the cluster's root in %s", h),
-				Next: "nothing was changed; try again when that command has ended",
-			}
+			return nil, problem.New(fmt.Errorf("another command uses the cluster's root in %s", h),
+				"nothing was changed; try again when that command has ended")
 		}
 	}
 }

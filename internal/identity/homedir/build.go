@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -87,36 +88,28 @@ func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) 
 		return ErrInterrupted
 	}
 	if err := putInPlace(filepath.Join(draft, part), target); err != nil {
-		return &Problem{
-			Err:  fmt.Errorf("putting the new home in place: %w", err),
-			Next: "nothing was made; if that folder is a mount point, name a folder in it",
-		}
+		return problem.New(fmt.Errorf("putting the new home in place: %w", err),
+			"nothing was made; if that folder is a mount point, name a folder in it")
 	}
 	if err := disk.SyncFolder(filepath.Dir(target)); err != nil {
-		return &Problem{
-			Err:  fmt.Errorf("the new home is in place, but a power cut may undo that: %w", err),
-			Next: "check the disk, and that you may read the folder; then make a backup",
-		}
+		return problem.New(fmt.Errorf("the new home is in place, but a power cut may undo that: %w", err),
+			"check the disk, and that you may read the folder; then make a backup")
 	}
 	return nil
 }
 
 // explainWrite adds a hint to an error about a full disk, a read-only file system or missing permissions.
 func explainWrite(err error) error {
-	_, explained := errors.AsType[*Problem](err)
+	_, explained := errors.AsType[*problem.Problem](err)
 	if _, ok := errors.AsType[*fs.PathError](err); !ok || explained {
 		return err
 	}
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return &Problem{
-			Err: err, Next: "nothing was made; free some space there, or name another folder, and try again",
-		}
+		return problem.New(err, "nothing was made; free some space there, or name another folder, and try again")
 	case errors.Is(err, syscall.EROFS), errors.Is(err, fs.ErrPermission):
-		return &Problem{
-			Err:  err,
-			Next: "nothing was made; name a folder that you may write to, or run this as a user with write access",
-		}
+		return problem.New(err,
+			"nothing was made; name a folder that you may write to, or run this as a user with write access")
 	}
 	return err
 }
@@ -136,18 +129,16 @@ func draftOf(target string) string { return target + ".new" }
 // removed, because it may contain keys or belong to a running command.
 func checkVacant(target string) error {
 	if homeFileExists(draftOf(target)) {
-		return &Problem{
-			Err: fmt.Errorf("%s exists: another command is creating this home, or was killed while creating it",
-				draftOf(target)),
-			Next: "if none is running, it is not a home and may be removed: rm -r " + shell.Quote(draftOf(target)),
-		}
+		return problem.New(fmt.Errorf(
+			"%s exists: another command is creating this home, or was killed while creating it", draftOf(target)),
+			"if none is running, it is not a home and may be removed: rm -r {}", shell.Quote(draftOf(target)))
 	}
 	entries, err := os.ReadDir(target)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return &Problem{Err: err, Next: "nothing was changed; name a folder that is empty or not there yet"}
+		return problem.New(err, "nothing was changed; name a folder that is empty or not there yet")
 	}
 	if len(entries) == 0 {
 		return checkNotWorkingDir(target)
@@ -156,10 +147,8 @@ func checkVacant(target string) error {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	return &Problem{
-		Err:  fmt.Errorf("%s is %w: it holds %s", target, ErrExists, strings.Join(names, ", ")),
-		Next: "nothing was changed; name another folder, or move that one away",
-	}
+	return problem.New(fmt.Errorf("%s is %w: it holds %s", target, ErrExists, strings.Join(names, ", ")),
+		"nothing was changed; name another folder, or move that one away")
 }
 
 // checkNotWorkingDir returns an error if target is the working directory. Replacing it would leave the user's
@@ -170,10 +159,8 @@ func checkNotWorkingDir(target string) error {
 		return nil // the working directory is not accessible
 	}
 	if there, err := os.Stat(target); err == nil && os.SameFile(here, there) {
-		return &Problem{
-			Err:  fmt.Errorf("%s is the folder you are in, and making a home replaces it", target),
-			Next: "change to the parent folder, and run the command again",
-		}
+		return problem.New(fmt.Errorf("%s is the folder you are in, and making a home replaces it", target),
+			"change to the parent folder, and run the command again")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // A prepared home has settings or handlers, but no identity. A container image or a configuration tool
@@ -30,17 +31,15 @@ func (h Home) CheckNew() error {
 		err = checkTrusted(string(h), info, os.Geteuid())
 	}
 	if err != nil {
-		return &Problem{Err: err, Next: "nothing was changed; correct that, and run the command again"}
+		return problem.New(err, "nothing was changed; correct that, and run the command again")
 	}
 	target := h.filePath(h.newSettingsName())
 	if !homeFileExists(filepath.Dir(target)) {
 		return nil
 	}
 	if err := checkCanReplace(target); err != nil {
-		return &Problem{
-			Err:  fmt.Errorf("cannot write %s: %w", target, err),
-			Next: "nothing was changed; make its folder writable, or run this as a user with write access",
-		}
+		return problem.New(fmt.Errorf("cannot write %s: %w", target, err),
+			"nothing was changed; make its folder writable, or run this as a user with write access")
 	}
 	return nil
 }
@@ -105,7 +104,7 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 	}
 	lock, err := h.Lock()
 	if err != nil {
-		return &Problem{Err: fmt.Errorf("another process is using %s", h), Next: "try again when it has ended"}
+		return problem.New(fmt.Errorf("another process is using %s", h), "try again when it has ended")
 	}
 	defer lock.Close()
 	if !h.isPrepared() { // the previous holder of the lock has added an identity

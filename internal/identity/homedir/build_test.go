@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -62,9 +63,9 @@ func TestWriteErrorsHaveAHint(t *testing.T) {
 		err := Home(filepath.Join(t.TempDir(), "home")).buildAtomically(t.Context(), func(draft Home) error {
 			return &fs.PathError{Op: "write", Path: draft.filePath(fileBundle), Err: cause}
 		})
-		problem, ok := errors.AsType[*Problem](err)
-		if !ok || !errors.Is(err, cause) || !strings.Contains(problem.Next, says) {
-			t.Errorf("%v: got %v (%+v), want the next step %q", cause, err, problem, says)
+		hinted, ok := errors.AsType[*problem.Problem](err)
+		if !ok || !errors.Is(err, cause) || !strings.Contains(hinted.Next, says) {
+			t.Errorf("%v: got %v (%+v), want the next step %q", cause, err, hinted, says)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -93,8 +94,7 @@ func refuseMemoryOnlyKeeper(own *pki.Credential) error {
 	if !own.HasRole(pki.RoleKeeper) {
 		return nil
 	}
-	return &Problem{
-		Err:  fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrNotForKeeper),
-		Next: "take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the epochs on the keeper's disk",
-	}
+	return problem.New(fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrNotForKeeper),
+		"take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the "+
+			"epochs on the keeper's disk")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/sockets"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -60,11 +61,9 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 		return err
 	}
 	if !invitation.IsForCluster(trust.Cluster()) {
-		return &Problem{
-			Err: fmt.Errorf("the invitation is %w: the node in %s belongs to %q",
-				pki.ErrForeign, h, trust.ClusterName()),
-			Next: "it was not used: name the folder for a client of that other cluster by --home",
-		}
+		return problem.New(
+			fmt.Errorf("the invitation is %w: the node in %s belongs to %q", pki.ErrForeign, h, trust.ClusterName()),
+			"it was not used: name the folder for a client of that other cluster by --home")
 	}
 	return nil
 }
@@ -211,8 +210,6 @@ func (h Home) checkReplaceable() error {
 	if err != nil || !mounted {
 		return err
 	}
-	return &Problem{
-		Err:  fmt.Errorf("%s is a mount point, and making a home replaces the folder", target),
-		Next: "name a folder in it by --home, such as " + filepath.Join(target, "home"),
-	}
+	return problem.New(fmt.Errorf("%s is a mount point, and making a home replaces the folder", target),
+		"name a folder in it by --home, such as {}", filepath.Join(target, "home"))
 }

@@ -18,26 +18,29 @@ import (
 )
 
 // Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is one.
-const (
-	enrollClientHint = "make a client: `keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
-	mixedHomeHint    = "this home was put together from several: copy one whole home here"
+var (
+	enrollClientHint = problem.Do("make a client: {} on a keeper, then {} here",
+		problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
+	mixedHomeHint = problem.Do("this home was put together from several: copy one whole home here")
 )
 
 // recreateHint returns a hint on how to obtain the named file again. If node is empty, the commands have placeholders.
-func (h Home) recreateHint(name, node string) string {
+func (h Home) recreateHint(name, node string) problem.Fix {
 	switch {
 	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
 		return enrollClientHint
 	case strings.HasPrefix(name, "ca/"):
-		return "restore ca/ from its backup, by `secgossip restore --root FILE` once the damaged one is moved away: nothing else brings the root back"
+		return problem.Do(
+			"restore ca/ from its backup, by {} once the damaged one is moved away: nothing else brings the root back",
+			problem.Here("secgossip restore --root FILE"))
 	}
 	if h.HasRoot() || homeFileExists(h.filePath(fileIssuerCert)) {
 		return problem.Do("issue this keeper again on the host with the root key: {}",
 			problem.OnRoot("secgossip pki issue node {1} --role keeper --out {2}"),
-		).Format(cmp.Or(node, "NAME"), cmp.Or(node, "DIR"))
+		).With(cmp.Or(node, "NAME"), cmp.Or(node, "DIR"))
 	}
 	return problem.Do("enroll this host again: {} on a keeper, then {} here once this home is moved away",
-		problem.OnKeeper("secgossip invite {1}"), problem.Here("secgossip enroll")).Format(cmp.Or(node, "NAME"))
+		problem.OnKeeper("secgossip invite {1}"), problem.Here("secgossip enroll")).With(cmp.Or(node, "NAME"))
 }
 
 // explainFileError adds a hint to an error about the named file. err must already contain the path.
@@ -49,17 +52,18 @@ func (h Home) explainFileError(name string, err error) error {
 		return err // the error already names the limit to raise
 	}
 	failed := &fileError{err, h, name}
-	return &Problem{Err: failed, Next: failed.hintFor("")}
+	return problem.New(failed, "{}", failed.hintFor(""))
 }
 
-// HintForNode is like problem.LabeledHintOf. If err is about a file of a home, the commands in the hint
-// contain the given node name instead of a placeholder.
-func HintForNode(err error, node string) string {
-	hint := problem.LabeledHintOf(err)
-	if failed, ok := errors.AsType[*fileError](err); ok && hint == failed.hintFor("") { // unless a wrapper set the hint
-		return failed.hintFor(node)
+// FixForNode is like problem.FixOf. If err is about a file of a home, the commands contain the given node name instead
+// of a placeholder.
+func FixForNode(err error, node string) problem.Fix {
+	if p, ok := errors.AsType[*problem.Problem](err); ok {
+		if failed, ok := p.Err.(*fileError); ok {
+			return failed.hintFor(node)
+		}
 	}
-	return hint
+	return problem.FixOf(err)
 }
 
 // fileError is an error about the named file of a home.
@@ -72,37 +76,39 @@ type fileError struct {
 func (e *fileError) Unwrap() error { return e.error }
 
 // hintFor returns the hint for the error. node is empty if the name of the home's node is unknown.
-func (e *fileError) hintFor(node string) (next string) {
+func (e *fileError) hintFor(node string) problem.Fix {
 	h, name, err := e.home, e.name, e.error
+	isDenied := errors.Is(err, fs.ErrPermission)
 	switch {
 	case errors.Is(err, pki.ErrExpired):
-		next = h.recreateHint(name, node) + "; if the date here is wrong, set the clock"
+		return problem.Do("{}; if the date here is wrong, set the clock", h.recreateHint(name, node))
 	case errors.Is(err, pki.ErrNotYetValid):
-		next = "set the clock of this host"
+		return problem.NotYetValid.Fix
 	case errors.Is(err, pki.ErrRevoked):
-		next = h.recreateHint(name, node)
+		return h.recreateHint(name, node)
 	case errors.Is(err, pki.ErrForeign), errors.Is(err, pki.ErrUnknownSigner), errors.Is(err, pki.ErrMismatch),
 		errors.Is(err, keyring.ErrWrongKey):
-		next = mixedHomeHint
+		return mixedHomeHint
 	case errors.Is(err, keyring.ErrNewer):
-		next = "install the version of secgossip that wrote it, or a later one"
-	case errors.Is(err, keyring.ErrPermissions), errors.Is(err, fs.ErrPermission):
-		next = "check which users had access: if others could read or change the file, it may be compromised"
-		if errors.Is(err, fs.ErrPermission) {
-			next = "run this as the user the home belongs to"
-		}
-		next = cmp.Or(h.OwnerHint(), next)
+		return problem.Do("install the version of secgossip that wrote it, or a later one")
+	case (isDenied || errors.Is(err, keyring.ErrPermissions)) && h.OwnerHint() != nil:
+		return h.OwnerHint()
+	case isDenied:
+		return problem.Do("run this as the user the home belongs to")
+	case errors.Is(err, keyring.ErrPermissions):
+		return problem.Do(
+			"check which users had access: if others could read or change the file, it may be compromised")
 	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
-		next = "try again; if the error persists, check the disk"
-		if runtime.GOOS == "linux" {
-			next += " and the limit of open files: `dmesg | tail`, `ulimit -n`"
+		const retry = "try again; if the error persists, check the disk"
+		if runtime.GOOS != "linux" {
+			return problem.Do(retry)
 		}
+		return problem.Do(retry+" and the limit of open files: {}, {}", problem.Here("dmesg | tail"),
+			problem.Here("ulimit -n"))
 	case strings.HasPrefix(name, "ca/"):
-		next = h.recreateHint(name, node)
-	default:
-		next = "restore it from a backup of this host, or " + h.recreateHint(name, node)
+		return h.recreateHint(name, node)
 	}
-	return next
+	return problem.Do("restore it from a backup of this host, or {}", h.recreateHint(name, node))
 }
 
 // explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and rpcauth.
@@ -149,8 +155,9 @@ func (h Home) foldersContaining(file string) (paths []string) {
 }
 
 // missingFileError returns an ErrMissing error for the named file, with a hint for the most likely cause.
-func (h Home) missingFileError(name string) *Problem {
-	p := &Problem{Err: fmt.Errorf("%s is %w: no %s", h, ErrMissing, name)}
+func (h Home) missingFileError(name string) *problem.Problem {
+	err := fmt.Errorf("%s is %w: no %s", h, ErrMissing, name)
+	var fix problem.Fix
 	folder, _, inFolder := strings.Cut(name, "/")
 	var aside []string
 	if inFolder && !homeFileExists(h.filePath(folder)) {
@@ -158,37 +165,43 @@ func (h Home) missingFileError(name string) *Problem {
 	}
 	switch {
 	case h.NestedHome() != "":
-		p.Next = fmt.Sprintf("a home was copied into this folder instead of replacing it: move the contents of %s up one level", h.NestedHome())
+		fix = problem.Do(
+			"a home was copied into this folder instead of replacing it: move the contents of {} up one level",
+			h.NestedHome())
 	case len(aside) > 0:
-		p.Next = fmt.Sprintf("a renewal may have stopped halfway: rename the right folder, %s, to %s",
+		fix = problem.Do("a renewal may have stopped halfway: rename the right folder, {}, to {}",
 			strings.Join(aside, " or "), h.filePath(folder))
 	case !homeFileExists(h.filePath(fileBundle)) && !homeFileExists(h.filePath("node")) && !homeFileExists(h.filePath("client")):
-		p.Next = "make a new cluster here with `secgossip init --cluster NAME --node NAME`, or make this host a member with " +
-			"`secgossip enroll` and a line that `keeper: secgossip invite NAME` prints on a keeper. " +
-			"If the home is another folder, name that folder with --home"
+		fix = problem.Do("make a new cluster here with {}, or make this host a member with {} and a line that {} "+
+			"prints on a keeper. If the home is another folder, name that folder with --home",
+			problem.Here("secgossip init --cluster NAME --node NAME"), problem.Here("secgossip enroll"),
+			problem.OnKeeper("secgossip invite NAME"))
 	case strings.HasPrefix(name, "client/") && h.HasNodeAlone():
-		p.Err = fmt.Errorf("%s is %w to call agents: no %s", h, ErrMissing, name)
-		p.Next = "commands need a client, and this home has a node alone: while its agent runs, root can look at it without one. For more, make a client: " +
-			"`keeper: secgossip invite client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
+		err = fmt.Errorf("%s is %w to call agents: no %s", h, ErrMissing, name)
+		fix = problem.Do("commands need a client, and this home has a node alone: while its agent runs, root can look "+
+			"at it without one. For more, make a client: {} on a keeper, then {} here",
+			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip enroll"))
 	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
-		p.Next = enrollClientHint
+		fix = enrollClientHint
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.DefaultStateDir().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
-		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name, "")
+		fix = problem.Do("the folder node/ of this node is gone: put it back, or {}", h.recreateHint(name, ""))
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")):
-		p.Next = "this is the home of a client, which calls agents and runs none. For a node, `keeper: secgossip invite NAME` on a keeper, then `secgossip --home DIR enroll` here"
+		fix = problem.Do(
+			"this is the home of a client, which calls agents and runs none. For a node, {} on a keeper, then {} here",
+			problem.OnKeeper("secgossip invite NAME"), problem.Here("secgossip --home DIR enroll"))
 	default:
-		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name, "")
+		fix = problem.Do("a part is missing: copy the whole home here again, or {}", h.recreateHint(name, ""))
 	}
-	return p
+	return problem.NotSetUp.Wrap(err, "{}", fix)
 }
 
 // OwnerHint returns the next step for root if the home belongs to another user, for example after a restore.
-// Otherwise it returns "".
-func (h Home) OwnerHint() string {
+// Otherwise it returns nil.
+func (h Home) OwnerHint() problem.Fix {
 	name, ok := h.OtherOwner()
 	if !ok {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("if root starts the agent, `chown -R 0:0 %[2]s` corrects all files at once. Otherwise run this as the owner: sudo -u %[1]s secgossip --home %[2]s ...",
-		name, shell.Quote(string(h)))
+	return problem.Do("if root starts the agent, {} corrects all files at once. Otherwise run this as the owner: sudo "+
+		"-u {} secgossip --home {} ...", problem.Here("chown -R 0:0 {1}", h), name, shell.Quote(string(h)))
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -148,16 +149,16 @@ func wantHint(t *testing.T, err, target error, text string) {
 		t.Errorf("got %v, want %v", err, target)
 		return
 	}
-	var problem *Problem
-	if !errors.As(err, &problem) || !strings.Contains(problem.Hint(), text) {
+	var hinted *problem.Problem
+	if !errors.As(err, &hinted) || !strings.Contains(hinted.Hint(), text) {
 		t.Errorf("%v: got the hint %q, want one with %q", err, hintOf(err), text)
 	}
 }
 
 func hintOf(err error) string {
-	var problem *Problem
-	if errors.As(err, &problem) {
-		return problem.Hint()
+	var hinted *problem.Problem
+	if errors.As(err, &hinted) {
+		return hinted.Hint()
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // The file client/further-agents lists the fallback agents that a client calls if its first agent fails. Each
@@ -75,7 +76,7 @@ func WithFurtherAgents(c *Client, first string) (string, error) {
 		_, err = ParseAgents(list)
 	}
 	if err != nil {
-		return first, &Problem{Err: fmt.Errorf("%s: %w", file, err), Next: "correct that file, or delete it"}
+		return first, problem.New(fmt.Errorf("%s: %w", file, err), "correct that file, or delete it")
 	}
 	return list, nil
 }

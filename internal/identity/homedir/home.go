@@ -24,7 +24,6 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Home is the path of a folder with the keys, certificates and settings of a node or a client.
@@ -160,9 +159,6 @@ func homeFileExists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
-
-// Problem is an error with a hint that describes the operator's next step.
-type Problem = problem.Problem
 
 // ErrMissing is returned if a home lacks a required file.
 var ErrMissing = errors.New("not set up")

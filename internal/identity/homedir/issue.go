@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -172,10 +173,8 @@ func (h Home) issuingAuthority(trust *pki.Trust, unlock Unlock, needRoot bool, a
 		return h.LoadIssuer(unlock, trust)
 	}
 	if !h.HasRoot() {
-		return nil, &Problem{
-			Err:  fmt.Errorf("%s has neither the root key nor an issuing key that can do this", h),
-			Next: "run this on a keeper; to make a new keeper, name a backup that has the root by --root-file",
-		}
+		return nil, problem.New(fmt.Errorf("%s has neither the root key nor an issuing key that can do this", h),
+			"run this on a keeper; to make a new keeper, name a backup that has the root by --root-file")
 	}
 	locker, err := passphraseLocker(ask)
 	if err != nil {

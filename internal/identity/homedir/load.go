@@ -359,9 +359,7 @@ func (h Home) readText(name string) (string, error) {
 // because the public package home exports Client.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
-		return nil, problem.RemoveHostLabels(&Problem{
-			Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint,
-		})
+		return nil, problem.New(fmt.Errorf("%w: only a client can sign this", ErrMissing), "{}", enrollClientHint)
 	}
 	if err := c.CheckToken(now); err != nil {
 		return nil, err
@@ -392,9 +390,7 @@ func inspectToken(text string) (*rpcauth.Token, error) {
 
 // CheckToken checks that the token matches the client's name and key, and is valid at now. It does not verify
 // the signature. It explains failures for which an agent would only answer "unauthenticated".
-func (c *Client) CheckToken(now time.Time) error { return problem.RemoveHostLabels(c.checkToken(now)) }
-
-func (c *Client) checkToken(now time.Time) error {
+func (c *Client) CheckToken(now time.Time) error {
 	token, err := inspectToken(c.Token)
 	if err != nil {
 		return c.home.explainIdentityError(fileClientToken, err)
@@ -450,11 +446,8 @@ func (h Home) loadTrust() (*pki.Trust, error) {
 func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 	trust, err := pki.ParseBundle(bundle)
 	if err != nil {
-		return nil, &Problem{
-			Err: fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
-			Next: "copy " + fileBundle +
-				" from another host of this cluster: it is the same everywhere and is not secret",
-		}
+		return nil, problem.New(fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
+			"copy {} from another host of this cluster: it is the same everywhere and is not secret", fileBundle)
 	}
 	return trust, nil
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -163,8 +164,8 @@ func TestDamageIsRefusedWithANextStep(t *testing.T) {
 func TestFileThatCannotBeReadNowIsNotToBeReplaced(t *testing.T) {
 	for _, name := range secretFiles {
 		err := Home(t.TempDir()).explainFileError(name, fmt.Errorf("%q: %w", name, syscall.EIO))
-		var problem *Problem
-		if !errors.As(err, &problem) || !strings.HasPrefix(problem.Hint(), "try again") {
+		var hinted *problem.Problem
+		if !errors.As(err, &hinted) || !strings.HasPrefix(hinted.Hint(), "try again") {
 			t.Errorf("%s: got %v, want that it is tried again", name, err)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // lockTimeout is how long Lock waits for another process to release the lock.
@@ -38,10 +40,7 @@ func (h Home) Lock() (*os.File, error) {
 		if pid := h.LockedBy(); pid != "" {
 			err = fmt.Errorf("%w: process %s", err, pid)
 		}
-		return nil, &Problem{
-			Err:  err,
-			Next: "stop that one first, or name another home by --home",
-		}
+		return nil, problem.New(err, "stop that one first, or name another home by --home")
 	}
 	return nil, fmt.Errorf("locking %s: %w", h, err)
 }

@@ -7,16 +7,15 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Lock prevents other processes from using this home, until the returned file is closed or the process exits.
 func (h Home) Lock() (*os.File, error) {
 	lock, err := lockFolder(string(h))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, &Problem{
-			Err:  fmt.Errorf("another agent is running with %s", h),
-			Next: "stop that one first, or name another home by --home",
-		}
+		return nil, problem.New(fmt.Errorf("another agent is running with %s", h),
+			"stop that one first, or name another home by --home")
 	}
 	return lock, err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // MoveRoot writes a backup with the root key to backupPath, verifies the backup, and removes the root key from this
@@ -21,9 +22,8 @@ func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile st
 	case !h.HasRoot():
 		return h.missingRootError("there is nothing to do, unless another host has it")
 	case h.HasNextRoot():
-		return &Problem{
-			Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`",
-		}
+		return problem.New(errors.New("the root is being replaced"), "complete that first, by {}",
+			problem.Here("secgossip pki rotate"))
 	}
 	if !homeFileExists(backupPath) {
 		sealed, err := h.Backup(order, now)
@@ -69,10 +69,8 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	if !slices.ContainsFunc(files, func(f backupEntry) bool {
 		return f.name == fileRootKey && bytes.Equal(f.content, own)
 	}) {
-		return &Problem{
-			Err:  fmt.Errorf("%s has another root than this home, or none: nothing was removed", path),
-			Next: "name a new file",
-		}
+		return problem.New(fmt.Errorf("%s has another root than this home, or none: nothing was removed", path),
+			"name a new file")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -27,11 +28,9 @@ func checkBan(known *secgossip.SavedState, kind pki.Kind, name pki.Name) error {
 	if kind == pki.KindClient {
 		flag = "--client "
 	}
-	return &Problem{
-		Err: fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it",
-			kind, name, ban.Keeper, formatDate(ban.Issued), ban.Reason),
-		Next: fmt.Sprintf("lift the ban by `secgossip unban %s%s`, then issue it; or use another name", flag, name),
-	}
+	return problem.New(fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it", kind, name,
+		ban.Keeper, formatDate(ban.Issued), ban.Reason),
+		"lift the ban by {}, then issue it; or use another name", problem.Here("secgossip unban "+flag+"{1}", name))
 }
 
 // Holder describes the host that uses a node name, according to the stored state of this home's agent. The

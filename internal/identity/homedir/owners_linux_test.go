@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -192,8 +193,8 @@ func TestRunnerFolderMustBePrivate(t *testing.T) {
 		if err := errors.Join(os.Remove(h.DefaultStateDir().Runner()), change()); err != nil {
 			t.Fatal(err)
 		}
-		var problem *Problem
-		if err := h.DefaultStateDir().MakeRunner(); !errors.Is(err, keyring.ErrPermissions) || !errors.As(err, &problem) {
+		var hinted *problem.Problem
+		if err := h.DefaultStateDir().MakeRunner(); !errors.Is(err, keyring.ErrPermissions) || !errors.As(err, &hinted) {
 			t.Errorf("%s: got %v, want %v with what to do", what, err, keyring.ErrPermissions)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -67,7 +68,7 @@ func Pack(issue func(target Home) error) (_ *Packed, err error) {
 	folder, err := os.MkdirTemp("/dev/shm", "secgossip-issue-")
 	if err != nil {
 		if folder, err = os.MkdirTemp("", "secgossip-issue-"); err != nil {
-			return nil, &Problem{Err: err, Next: "nothing was issued; set TMPDIR to a folder that you may write to"}
+			return nil, problem.New(err, "nothing was issued; set TMPDIR to a folder that you may write to")
 		}
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -75,10 +76,9 @@ func (h Home) unpackIdentity(p *Packed, order InstallOptions, now time.Time) (go
 		return got, unusableInputError(err)
 	}
 	if order.Name != "" && order.Name != got.Name {
-		return got, &Problem{
-			Err:  fmt.Errorf("%w: the input is for %q, not for %q", pki.ErrMismatch, got.Name, order.Name),
-			Next: "nothing was changed; leave out --node",
-		}
+		return got, problem.New(
+			fmt.Errorf("%w: the input is for %q, not for %q", pki.ErrMismatch, got.Name, order.Name),
+			"nothing was changed; leave out --node")
 	}
 	if !p.HasNode() {
 		return got, nil
@@ -90,10 +90,8 @@ func (h Home) unpackIdentity(p *Packed, order InstallOptions, now time.Time) (go
 }
 
 func unusableInputError(err error) error {
-	return &Problem{
-		Err:  fmt.Errorf("the identity in the input cannot be used: %w", err),
-		Next: "nothing was changed; check the clocks of both hosts, and issue the identity again on a current member",
-	}
+	return problem.New(fmt.Errorf("the identity in the input cannot be used: %w", err),
+		"nothing was changed; check the clocks of both hosts, and issue the identity again on a current member")
 }
 
 // loadUnpacked loads the client, the node and the issuing key of a draft, if p has them.
@@ -105,7 +103,7 @@ func (h Home) loadUnpacked(p *Packed, now time.Time) (got Installation, err erro
 		}
 		defer c.Key.Destroy()
 		got.Name, got.Cluster = c.Name, c.Trust.ClusterName()
-		if err := c.checkToken(now); err != nil || !p.HasNode() {
+		if err := c.CheckToken(now); err != nil || !p.HasNode() {
 			return got, err
 		}
 	}
@@ -138,10 +136,8 @@ func (h Home) mergeDraftTrust(draft Home, dir StateDir) (*pki.Trust, error) {
 		return nil, err
 	}
 	if homeTrust.Cluster() != draftTrust.Cluster() {
-		return nil, &Problem{
-			Err:  fmt.Errorf("the identity in the input is %w as the node in %s", pki.ErrForeign, h),
-			Next: "nothing was changed; issue it on a host of this cluster, or name another folder by --home",
-		}
+		return nil, problem.New(fmt.Errorf("the identity in the input is %w as the node in %s", pki.ErrForeign, h),
+			"nothing was changed; issue it on a host of this cluster, or name another folder by --home")
 	}
 	return homeTrust, homeTrust.Extend(draftTrust.Bundle())
 }

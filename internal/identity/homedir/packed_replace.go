@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -18,7 +19,7 @@ func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Ti
 	got *Installation,
 ) error {
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return &Problem{Err: err, Next: "nothing was changed; run this as that user"}
+		return problem.New(err, "nothing was changed; run this as that user")
 	}
 	release, err := h.LockRoot(ctx) // keeps other commands out of the draft folder
 	if err != nil {
@@ -63,7 +64,7 @@ func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Ti
 // checkReplacementNode returns an error unless members would accept the draft's node instead of this home's node.
 func (h Home) checkReplacementNode(draft Home, dir StateDir, trust *pki.Trust, now time.Time) error {
 	refuse := func(reason, next string) error {
-		return &Problem{Err: fmt.Errorf("%s is %w %s", h, ErrExists, reason), Next: "nothing was changed; " + next}
+		return problem.New(fmt.Errorf("%s is %w %s", h, ErrExists, reason), "nothing was changed; {}", next)
 	}
 	files, err := draft.readFiles()
 	if err != nil {

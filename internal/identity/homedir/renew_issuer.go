@@ -7,6 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/authority"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -16,9 +17,8 @@ import (
 func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
 	switch {
 	case !h.HasIssuer():
-		return time.Time{}, &Problem{
-			Err: fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing), Next: "run this on a keeper",
-		}
+		return time.Time{}, problem.New(fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing),
+			"run this on a keeper")
 	case !h.HasRoot():
 		return time.Time{}, h.missingRootError("name a backup that has it by --root-file")
 	}

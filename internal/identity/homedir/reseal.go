@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -34,13 +35,11 @@ func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, er
 		return "", h.explainFileError(fileNodeCert, err)
 	}
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return "", &Problem{Err: err, Next: "run this as that user, so that the agent can read the new files"}
+		return "", problem.New(err, "run this as that user, so that the agent can read the new files")
 	}
 	if h.isInNodeFolder(newSecret.PassphraseFile) || h.isInNodeFolder(newSecret.IdentityFile) {
-		return "", &Problem{
-			Err:  errors.New("the new unlock secret is in node/, with the files that it protects"),
-			Next: "move it elsewhere, ideally to other storage; otherwise a copy of this folder would include its own secret",
-		}
+		return "", problem.New(errors.New("the new unlock secret is in node/, with the files that it protects"),
+			"move it elsewhere, ideally to other storage; otherwise a copy of this folder would include its own secret")
 	}
 	o, err := h.unlockKeys(oldSecret)
 	if err != nil {

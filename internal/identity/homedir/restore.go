@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -86,10 +87,8 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 	}
 	draft := Home(h.rawPath(rootDraft))
 	if h.HasRoot() {
-		return &Problem{
-			Err:  fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists),
-			Next: "the root is here: nothing was changed",
-		}
+		return problem.New(fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists),
+			"the root is here: nothing was changed")
 	}
 	_, files, err := openBackup(order)
 	if err != nil {
@@ -103,9 +102,8 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 		}
 	}
 	if len(root) < 2 {
-		return &Problem{
-			Err: errors.New("this backup has no root"), Next: "use a backup of the host that had the root key in ca/",
-		}
+		return problem.New(errors.New("this backup has no root"),
+			"use a backup of the host that had the root key in ca/")
 	}
 	defer os.RemoveAll(string(draft))
 	if err := draft.unpack(root); err != nil {
@@ -142,10 +140,8 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
 		return nil // the new root key has a different passphrase
 	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrMismatch):
-		return &Problem{
-			Err:  fmt.Errorf("the root in the backup is %w as this home, or was replaced", pki.ErrForeign),
-			Next: "name the home of a node of that cluster by --home, or a later backup",
-		}
+		return problem.New(fmt.Errorf("the root in the backup is %w as this home, or was replaced", pki.ErrForeign),
+			"name the home of a node of that cluster by --home, or a later backup")
 	case err != nil:
 		return err
 	}
@@ -181,14 +177,13 @@ func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
 	plain, err := locker.OpenArchive(order.Source)
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
-		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: on a host with the root key, that is the root key's passphrase"}
+		err = problem.New(err, "a backup opens with the passphrase that {} was given: on a host with the root key, "+
+			"that is the root key's passphrase", problem.OnOther("secgossip backup"))
 	case errors.Is(err, keyring.ErrDamaged):
-		err = &Problem{
-			Err:  err,
-			Next: "nothing was changed; copy the file here again from where it is kept, or use another backup",
-		}
+		err = problem.New(err,
+			"nothing was changed; copy the file here again from where it is kept, or use another backup")
 	case errors.Is(err, keyring.ErrForeign):
-		err = &Problem{Err: err, Next: "nothing was changed; name a file that `other: secgossip backup` wrote"}
+		err = problem.New(err, "nothing was changed; name a file that {} wrote", problem.OnOther("secgossip backup"))
 	}
 	if err != nil {
 		return manifest{}, nil, fmt.Errorf("opening the backup: %w", err)

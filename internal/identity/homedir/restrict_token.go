@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/authority"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -32,19 +33,16 @@ func (h Home) NarrowToken(
 	}
 	index := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
 	if index < 0 {
-		return nil, &Problem{
-			Err:  fmt.Errorf("no token %.64q was issued here", order.ID),
-			Next: "`secgossip pki list` shows the tokens of this keeper",
-		}
+		return nil, problem.New(fmt.Errorf("no token %.64q was issued here", order.ID),
+			"{} shows the tokens of this keeper", problem.Here("secgossip pki list"))
 	}
 	former := all[index]
 	switch {
 	case !rpcauth.Narrower(order.Grants, former.Grants):
-		return nil, &Problem{
-			Err: fmt.Errorf("token %s of client %q allows %q, and not all of %q",
-				order.ID, former.Subject, former.Grants, order.Grants),
-			Next: "for more rights, issue the client again: `secgossip pki issue client NAME --grant GRANT --out DIR`",
-		}
+		return nil, problem.New(fmt.Errorf("token %s of client %q allows %q, and not all of %q", order.ID,
+			former.Subject, former.Grants, order.Grants),
+			"for more rights, issue the client again: {}",
+			problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR"))
 	case slices.Equal(order.Grants, former.Grants):
 		return nil, errors.New("these are the grants that the token has: nothing was changed")
 	}
@@ -62,7 +60,7 @@ func (h Home) NarrowToken(
 		return nil, err
 	}
 	if err := writeSecret(path, []byte(rpcauth.TokenText(issued.Token)+"\n")); errors.Is(err, fs.ErrExist) {
-		return nil, &Problem{Err: err, Next: "nothing was changed; name a file that is not there yet"}
+		return nil, problem.New(err, "nothing was changed; name a file that is not there yet")
 	} else if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -31,20 +32,14 @@ func (h Home) openRoot(trust *pki.Trust, locker *keyring.Locker) (root *pki.Auth
 	}
 	switch {
 	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
-		err = &Problem{
-			Err:  fmt.Errorf("the root of this passphrase was replaced: %w", err),
-			Next: "give the passphrase of the new root; `secgossip pki rotate` removes the old one",
-		}
+		err = problem.New(fmt.Errorf("the root of this passphrase was replaced: %w", err),
+			"give the passphrase of the new root; {} removes the old one", problem.Here("secgossip pki rotate"))
 	case errors.Is(err, pki.ErrRootReplaced):
-		err = &Problem{
-			Err:  fmt.Errorf("the root in %s was replaced by another: %w", h, err),
-			Next: "remove ca/ there, and name a later backup by --root-file",
-		}
+		err = problem.New(fmt.Errorf("the root in %s was replaced by another: %w", h, err),
+			"remove ca/ there, and name a later backup by --root-file")
 	case errors.Is(err, keyring.ErrWrongKey):
-		err = &Problem{
-			Err:  err,
-			Next: "give the passphrase that `root: secgossip init` was given, or `secgossip pki rotate` for a new root; nothing else opens it",
-		}
+		err = problem.New(err, "give the passphrase that {} was given, or {} for a new root; nothing else opens it",
+			problem.OnRoot("secgossip init"), problem.Here("secgossip pki rotate"))
 	default:
 		err = h.explainFileError(fileRootKey, err)
 	}
@@ -82,15 +77,13 @@ func (h Home) RevokeByRoot(
 // unlockRoot asks for the passphrase and decrypts the root key of this home. The caller must destroy the signer.
 func (h Home) unlockRoot(trust *pki.Trust, ask Passphrase) (*pki.Authority, error) {
 	if !h.HasRoot() {
-		return nil, &Problem{
-			Err:  errors.Join(ErrMissing, errors.New("the root is not in this home")),
-			Next: "name a backup that has it by --root-file",
-		}
+		return nil, problem.New(errors.Join(ErrMissing, errors.New("the root is not in this home")),
+			"name a backup that has it by --root-file")
 	}
 	return h.issuingAuthority(trust, Unlock{}, true, ask)
 }
 
 // missingRootError returns the error for a command that needs the root key in this home.
 func (h Home) missingRootError(hint string) error {
-	return &Problem{Err: fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), Next: hint}
+	return problem.New(fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), hint)
 }

@@ -93,7 +93,7 @@ func (d StateDir) PrivatePaths() []string { return Home(d).PrivatePaths() }
 func (d StateDir) CheckWritable(h Home) error {
 	for _, path := range []string{string(d), d.statePath("node"), d.State()} {
 		if err := checkWritable(path); err != nil {
-			return &Problem{Err: fmt.Errorf("%s: %w, and an agent writes there", path, err), Next: d.readOnlyHint(h)}
+			return problem.New(fmt.Errorf("%s: %w, and an agent writes there", path, err), "{}", d.readOnlyHint(h))
 		}
 	}
 	return nil
@@ -101,11 +101,10 @@ func (d StateDir) CheckWritable(h Home) error {
 
 // readOnlyHint returns the fix for a read-only state directory of h. If the directory has state, --state-dir
 // alone is no fix, because the agent must keep that state.
-func (d StateDir) readOnlyHint(h Home) string {
+func (d StateDir) readOnlyHint(h Home) problem.Fix {
 	if !d.hasState() {
-		return "name a folder that can be written by --state-dir, in a container one on a volume, such as " +
-			InstalledStateDir +
-			": the home may then stay as it is"
+		return problem.Do("name a folder that can be written by --state-dir, in a container one on a volume, such as "+
+			"{}: the home may then stay as it is", InstalledStateDir)
 	}
 	folders := []string{d.State(), d.Runner()}
 	if d != h.DefaultStateDir() {
@@ -124,8 +123,9 @@ func (d StateDir) readOnlyHint(h Home) string {
 	// `test` prevents overwriting newer state if the operator runs the command twice.
 	command := fmt.Sprintf("test ! -e %[1]s/state && mkdir -p %[1]s && cp -a %[2]s %[1]s/",
 		target, strings.Join(sources, " "))
-	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `%s`, "+
-		"and start the agent with --state-dir %s", command, target)
+	return problem.Do(
+		"mount it writable. Or copy its state to a writable folder, as in {}, and start the agent with --state-dir {}",
+		problem.Here(command), target)
 }
 
 // Explain adds a hint to an error about a full disk or an exceeded quota. It returns other errors unchanged.
@@ -133,7 +133,7 @@ func (d StateDir) Explain(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
-	return &Problem{Err: err, Next: disk.SuggestWriteFix(err)}
+	return problem.New(err, "{}", disk.SuggestWriteFix(err))
 }
 
 // Make creates a separate state directory with node/ and state/, all with mode 0700. It returns an error if
@@ -152,10 +152,8 @@ func (d StateDir) Make() error {
 		}
 	}
 	if err != nil {
-		return &Problem{
-			Err:  fmt.Errorf("state directory: %w", err),
-			Next: "name a folder that the user who starts the agent can write to by --state-dir",
-		}
+		return problem.New(fmt.Errorf("state directory: %w", err),
+			"name a folder that the user who starts the agent can write to by --state-dir")
 	}
 	return nil
 }
@@ -182,8 +180,7 @@ func (d StateDir) checkRunner() error {
 		err = problem.WithCommand(fmt.Errorf("%q: %w: it is not a private folder", path, keyring.ErrPermissions),
 			"chmod 0700 {1}", path)
 		if info.IsDir() && checkOwner(path) == nil {
-			next := fmt.Sprintf("make its files private too: `chmod -R go= %s`", shell.Quote(path))
-			return &Problem{Err: err, Next: next}
+			return problem.New(err, "make its files private too: {}", problem.Here("chmod -R go= {1}", path))
 		}
 	default:
 		if err = checkOwner(path); errors.Is(err, keyring.ErrPermissions) {
@@ -191,10 +188,8 @@ func (d StateDir) checkRunner() error {
 		}
 	}
 	if err != nil {
-		return &Problem{
-			Err:  err,
-			Next: fmt.Sprintf("give it and its files to the user that starts the agent: `chown -R %d %s`; or remove it: then no event from before the next start is run", os.Geteuid(), shell.Quote(path)),
-		}
+		return problem.New(err, "give it and its files to the user that starts the agent: {}; or remove it: then no "+
+			"event from before the next start is run", problem.Here("chown -R {1} {2}", os.Geteuid(), path))
 	}
 	return nil
 }
@@ -247,10 +242,8 @@ func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, 
 		return errors.Join(left, err)
 	}
 	if left != nil {
-		return &Problem{
-			Err:  left,
-			Next: "with `keyring: memory` the home must be writable at the first start: its epochs are removed",
-		}
+		return problem.New(left,
+			"with `keyring: memory` the home must be writable at the first start: its epochs are removed")
 	}
 	return nil
 }

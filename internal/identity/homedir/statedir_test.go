@@ -177,14 +177,14 @@ func TestStateThatOthersCouldWriteIsRefused(t *testing.T) {
 func TestHintForReadOnlyStateCopiesTheState(t *testing.T) {
 	h := Home(t.TempDir())
 	for _, dir := range []StateDir{h.DefaultStateDir(), StateDir(t.TempDir())} {
-		if hint := dir.readOnlyHint(h); strings.Contains(hint, "cp -a") {
+		if hint := dir.readOnlyHint(h).String(); strings.Contains(hint, "cp -a") {
 			t.Errorf("without state: got %q, want no copy", hint)
 		}
 		if err := errors.Join(dir.Make(), os.WriteFile(filepath.Join(dir.State(), "members"), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		// The missing runner/ would make cp fail, and node/ of a home contains the node's key.
-		hint, wantsNode := dir.readOnlyHint(h), dir != h.DefaultStateDir()
+		hint, wantsNode := dir.readOnlyHint(h).String(), dir != h.DefaultStateDir()
 		if !strings.Contains(hint, dir.State()) || strings.Contains(hint, dir.Runner()) || strings.Contains(hint, dir.statePath("node")) != wantsNode {
 			t.Errorf("got %q, want a copy of state/, not of runner/, and of node/: %v", hint, wantsNode)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -47,11 +48,9 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 	case !h.HasRoot():
 		return h.missingRootError("name a backup that has it by --root-file")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
-		return &Problem{
-			Err: fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
-				h, ErrOtherSuccession),
-			Next: "continue on the host where the replacement began; if its key is lost, start over with --again",
-		}
+		return problem.New(fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
+			h, ErrOtherSuccession),
+			"continue on the host where the replacement began; if its key is lost, start over with --again")
 	}
 	return nil
 }
@@ -89,10 +88,8 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 		var err error // the new root key may still have to sign some issuers
 		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
 		if errors.Is(err, keyring.ErrWrongKey) {
-			err = &Problem{
-				Err:  fmt.Errorf("the root was replaced before; the current root key: %w", err),
-				Next: "to replace that one too, add --again; to resume the last rotation, give the new passphrase of that",
-			}
+			err = problem.New(fmt.Errorf("the root was replaced before; the current root key: %w", err),
+				"to replace that one too, add --again; to resume the last rotation, give the new passphrase of that")
 		}
 		return s, err
 	}
@@ -167,7 +164,7 @@ func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error
 			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) +
 				" and begin again: no host has received it"
 		}
-		return nil, &Problem{Err: fmt.Errorf("the new root: %w", err), Next: next}
+		return nil, problem.New(fmt.Errorf("the new root: %w", err), next)
 	}
 	return key, err
 }

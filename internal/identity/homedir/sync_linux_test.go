@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/test/disktest"
 )
 
@@ -26,7 +27,7 @@ func TestFailedFolderSyncIsAnError(t *testing.T) {
 		if !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%s: got %v, want %v", what, err, fs.ErrPermission)
 		}
-		if _, explained := errors.AsType[*Problem](err); explained != (what == "a new home") || explained && !homeFileExists(filepath.Join(folder, "home")) {
+		if _, explained := errors.AsType[*problem.Problem](err); explained != (what == "a new home") || explained && !homeFileExists(filepath.Join(folder, "home")) {
 			t.Errorf("%s: got %#v, want that of a new home it is said that it is there", what, err)
 		}
 	}

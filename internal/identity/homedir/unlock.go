@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -120,7 +121,7 @@ func (h Home) openMachineKey() (unlocker, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		p := h.missingFileError(fileUnlock)
 		if homeFileExists(h.filePath(fileSigningKey)) {
-			p.Next += "; " + otherUnlockHint
+			problem.SetFix(p, problem.Do("{}; {}", problem.FixOf(p), otherUnlockHint))
 		}
 		return unlocker{}, p
 	}
@@ -131,12 +132,12 @@ func (h Home) openMachineKey() (unlocker, error) {
 }
 
 // Hints for errors that a wrong unlock secret causes.
-const (
+var (
 	otherUnlockHint = "if its files are sealed with something else, name that by --" +
 		unlockPassphrase + " or --" + unlockIdentity
-	resealHint = "name the secret that the node's files were sealed with by --" +
-		unlockPassphrase + " or --" + unlockIdentity +
-		"; `secgossip keys reseal --to-passphrase-file FILE` seals them with another passphrase"
+	resealHint = problem.Do(
+		"name the secret that the node's files were sealed with by --{} or --{}; {} seals them with another passphrase",
+		unlockPassphrase, unlockIdentity, problem.Here("secgossip keys reseal --to-passphrase-file FILE"))
 )
 
 // unlockFileError adds a hint to an error from reading the unlock secret. chosen names the setting that
@@ -148,7 +149,7 @@ func unlockFileError(chosen string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrMissing, err)
 	}
-	return &Problem{Err: fmt.Errorf("%s: %w", chosen, err), Next: resealHint}
+	return problem.New(fmt.Errorf("%s: %w", chosen, err), "{}", resealHint)
 }
 
 // explainDecryptionError is like explainFileError, for an encrypted file. If decryption failed, the error names the
@@ -157,11 +158,11 @@ func (h Home) explainDecryptionError(o unlocker, name string, err error) error {
 	if !errors.Is(err, keyring.ErrWrongKey) {
 		return h.explainFileError(name, err)
 	}
-	next := mixedHomeHint + "; or, " + otherUnlockHint
+	next := problem.Do("{}; or, {}", mixedHomeHint, otherUnlockHint)
 	if !o.isMachineKey {
 		next = resealHint
 	}
-	return &Problem{Err: fmt.Errorf("%w; tried %s", err, o.description), Next: next}
+	return problem.New(fmt.Errorf("%w; tried %s", err, o.description), "{}", next)
 }
 
 // destroyKey wipes the private key of an authority that this package has opened or created.

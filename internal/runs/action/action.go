@@ -62,7 +62,7 @@ func NotCompleted(why string) Outcome {
 
 // ErrForbidden is the error for an Outcome with Forbidden set.
 var ErrForbidden = problem.WithFix(errors.New("its handler may not ask for it"),
-	problem.Do("add it to actions in the handler's settings"))
+	"add it to actions in the handler's settings")
 
 // ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")

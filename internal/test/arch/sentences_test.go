@@ -35,7 +35,6 @@ var allowedSearches = map[string][]string{
 	"internal/rpc/call.go":                     {"Replace"},
 	"internal/agent/settings/locate.go":        {"Contains"},
 	// The name of the program.
-	"internal/problem/hint.go": {"secgossip "},
 	"internal/serf/logline.go": {"secgossip agent"},
 }
 

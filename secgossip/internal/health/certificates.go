@@ -142,13 +142,13 @@ func joinTruncated(all []string) string {
 }
 
 // reenrollHint returns the instructions for giving this node a new identity.
-func reenrollHint(own *pki.Credential) string {
+func reenrollHint(own *pki.Credential) problem.Fix {
 	if own.HasRole(pki.RoleKeeper) {
 		return problem.Do("on the host with the root key, {}; then replace node/ in this home with DIR/node",
-			problem.OnRoot("secgossip pki issue node {1} --role keeper --out DIR")).Format(own.Name)
+			problem.OnRoot("secgossip pki issue node {1} --role keeper --out DIR", own.Name))
 	}
 	return problem.Do("on a keeper, {}. Here, move the home away, run {}, paste the line, and put config.yaml back",
-		problem.OnKeeper("secgossip invite {1}"), problem.Here("secgossip enroll")).Format(own.Name)
+		problem.OnKeeper("secgossip invite {1}", own.Name), problem.Here("secgossip enroll"))
 }
 
 // issuedAt returns when a credential was issued, which is pki.Backdate after the start of its validity.

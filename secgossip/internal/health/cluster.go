@@ -37,10 +37,9 @@ func (m *Monitor) hostProblems() (all []problem.Problem) {
 		all = append(all, problem.ClockIsolates.New(ahead))
 	}
 	for _, p := range m.config.Owner.LocalProblems() {
-		all = append(all, problem.Problem{
-			Code: problem.DeclarationOf(p.Code).Code, What: p.What, Cause: p.Cause, Next: p.Next,
-			Severity: cmp.Or(p.Severity, problem.Critical), Kind: cmp.Or(p.Kind, problem.Other),
-		})
+		p.Code, p.Severity = problem.DeclarationOf(p.Code).Code, cmp.Or(p.Severity, problem.Critical)
+		p.Kind, p.Err, p.Nodes, p.Unanswered = cmp.Or(p.Kind, problem.Other), nil, nil, false
+		all = append(all, p)
 	}
 	return all
 }

@@ -198,11 +198,9 @@ func isDerived(p problem.Problem) bool {
 	}, problem.DeclarationOf(p.Code))
 }
 
-// describeProblem prepares p for other packages. It sets the start time, and splits the hint into plain text
-// and commands.
+// describeProblem prepares p for other packages. It sets the start time and the hosts of the commands.
 func (m *Monitor) describeProblem(p problem.Problem) problem.Problem {
-	p.Next, p.Commands = problem.ParseLabeledHint(p.Next)
-	p.Since = m.problemTimes.firstSeenAt(problem.KeyOf(p))
+	p.Commands, p.Since = problem.HostsOf(p), m.problemTimes.firstSeenAt(problem.KeyOf(p))
 	return p
 }
 

@@ -29,7 +29,7 @@ func (s *ShutOut) Unwrap() error { return s.cause }
 func (s *ShutOut) Hint() string { return s.problem.Hint() }
 
 // Step is like Hint, but keeps the prefixes that mark on which host each command runs.
-func (s *ShutOut) Step() string { return s.problem.Next }
+func (s *ShutOut) Step() string { return problem.FixOf(&s.problem).Labeled() }
 
 var (
 	// ErrReplaced is the cause of a ShutOut if another host has a newer certificate for this node's name.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // WriteFailures tracks the state files whose last write failed. Their content is still in effect in memory, but
@@ -87,14 +88,14 @@ func (w *WriteFailures) List() map[string]string {
 	return all
 }
 
-// Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has failed.
-func (w *WriteFailures) Remedy() string {
+// Remedy returns advice on how to fix the write error of the first failed file by name, or nil if no write has failed.
+func (w *WriteFailures) Remedy() problem.Fix {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, file := range slices.Sorted(maps.Keys(w.files)) {
 		return disk.SuggestWriteFix(w.files[file].err)
 	}
-	return ""
+	return nil
 }
 
 // Reasons is like List, but shortens system errors to the text of their errno, without paths.

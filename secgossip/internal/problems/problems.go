@@ -61,19 +61,10 @@ func Merge(self string, own, others []problem.Problem) []problem.Problem {
 	for i := range all {
 		slices.Sort(all[i].Nodes)
 		if len(all[i].Nodes) > 0 {
-			all[i].Commands = remoteCommands(all[i].Next)
+			all[i].Commands = problem.HostsOf(all[i])
 		}
 	}
 	return sortByUrgency(all)
-}
-
-// remoteCommands returns the secgossip subcommands in a hint for the operator, each marked to run on another host.
-func remoteCommands(next string) map[string]string {
-	_, commands := problem.ParseLabeledHint(next)
-	for command := range commands {
-		commands[command] = problem.HostLabelOther
-	}
-	return commands
 }
 
 // sortByUrgency returns a sorted copy of all, with the most urgent problems first.

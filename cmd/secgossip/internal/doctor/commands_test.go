@@ -15,7 +15,6 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // lastWords parses a command as a shell does, and returns the last word of each simple command in it.
@@ -62,7 +61,7 @@ func TestBackquotesHoldCommandsAlone(t *testing.T) {
 				t.Errorf("got %+v, want a code", f)
 			}
 			quoted := regexp.MustCompile("`([^`]+)`")
-			for _, command := range quoted.FindAllStringSubmatch(problem.PlainHint(f.NextStep), -1) {
+			for _, command := range quoted.FindAllStringSubmatch(f.NextStep, -1) {
 				ends = append(ends, lastWords(t, command[1])...)
 			}
 		}

@@ -33,11 +33,12 @@ const (
 
 // Finding is a problem in the JSON format of doctor, status, top and ui.
 type Finding struct {
-	Code        string `json:"code"`            // stable name of the kind of problem
-	Check       string `json:"check,omitempty"` // category of doctor, such as Settings or Disk
-	Description string `json:"what"`
-	Cause       string `json:"cause,omitempty"`
-	NextStep    string `json:"next"` // contains the host labels of package problem until FormatHints runs
+	Code        string      `json:"code"`            // stable name of the kind of problem
+	Check       string      `json:"check,omitempty"` // category of doctor, such as Settings or Disk
+	Description string      `json:"what"`
+	Cause       string      `json:"cause,omitempty"`
+	NextStep    string      `json:"next"` // Fix as text
+	Fix         problem.Fix `json:"-"`
 
 	// Only the problems that an agent reports have the remaining fields.
 	Nodes        []string  `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
@@ -49,14 +50,17 @@ type Finding struct {
 
 // NewFinding converts p to the JSON format. check is the category of doctor, or "".
 func NewFinding(check string, p problem.Problem) Finding {
-	return Finding{Code: p.Code, Check: check, Description: p.String(), Cause: p.Cause, NextStep: p.Next}
+	return Finding{
+		Code: p.Code, Check: check, Description: p.String(), Cause: p.Cause, NextStep: p.Next,
+		Fix: problem.FixOf(&p),
+	}
 }
 
-// FormatHints replaces the next step of each finding with the result of format.
-func FormatHints(format func(hint string) string, lists ...[]Finding) {
+// FormatHints replaces the next step of each finding with its formatted fix.
+func FormatHints(format func(problem.Fix) string, lists ...[]Finding) {
 	for _, list := range lists {
 		for i := range list {
-			list[i].NextStep = format(list[i].NextStep)
+			list[i].NextStep = format(list[i].Fix)
 		}
 	}
 }

@@ -21,7 +21,7 @@ type remedy struct {
 	target   error  // error to match with errors.Is; nil matches all errors
 	check    string // category; default: the category of the failed check
 	declared *problem.Declaration
-	hint     func(h *host) string // returns the hint; if nil, the error's own hint is used
+	hint     func(h *host) problem.Fix // returns the hint; if nil, the error's own hint is used
 }
 
 // remedies apply to the errors of all checks. The first match wins.
@@ -60,10 +60,12 @@ var remediesByCheck = map[string][]remedy{
 
 // explainFinding converts the error of a check to a Finding.
 func (h *host) explainFinding(check string, err error) Finding {
-	if found := problem.Find(err); found != nil && found.Cause != "" {
-		return NewFinding(check, *found)
+	for p, ok := errors.AsType[*problem.Problem](err); ok; p, ok = errors.AsType[*problem.Problem](p.Err) {
+		if p.Cause != "" {
+			return NewFinding(check, *p)
+		}
 	}
-	what, fix := problem.Split(err)
+	what, inline := problem.Split(err)
 	h.faultyFile = h.settings.FindFileOfError(err)
 	if folder := h.homeDir.Handlers(); h.faultyFile == "" && check == Handlers && strings.Contains(what, folder+"/") {
 		h.faultyFile = folder // the handler comes from this folder, not from a settings file
@@ -73,40 +75,40 @@ func (h *host) explainFinding(check string, err error) Finding {
 	r := all[slices.IndexFunc(all, func(r remedy) bool { return r.target == nil || errors.Is(err, r.target) })]
 	f := Finding{Code: r.declared.Code, Check: cmp.Or(r.check, check), Description: what, Cause: r.declared.Cause}
 	// Prefer a fix in the error itself, because that fix refers to the affected file.
-	if r.hint != nil && fix.Hint == "" {
-		f.NextStep = r.hint(h)
+	if r.hint != nil && inline.Fix == nil {
+		f.Fix = r.hint(h)
 	}
-	if f.NextStep == "" {
-		own := []string{fix.Hint, homedir.HintForNode(err, h.node)}
-		f.NextStep = strings.Join(slices.DeleteFunc(own, func(text string) bool { return text == "" }), "; ")
+	if f.Fix == nil {
+		f.Fix = problem.Join("; ", inline.Fix, homedir.FixForNode(err, h.node))
 	}
+	f.NextStep = f.Fix.String()
 	return f
 }
 
-func setClockHint(*host) string {
+func setClockHint(*host) problem.Fix {
 	return problem.Do("{} synchronizes the clock. The agent waits until the clock is correct",
-		problem.Here("timedatectl set-ntp true")).Format()
+		problem.Here("timedatectl set-ntp true"))
 }
 
 // newIdentityHint explains how to get a new identity for this host. A keeper needs the root key, and replaces
 // only its node folder.
-func (h *host) newIdentityHint() string {
+func (h *host) newIdentityHint() problem.Fix {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
 		next = problem.Do("on the host with the root key, run {}, "+
 			"and copy {1}/node to this host as {3}/node.new. Here, run {}",
 			problem.OnRoot(issueHomeCommand),
 			problem.Here("cd {2} && test -d node.new && mv -T node node.old && mv node.new node && rm -r node.old"),
-		).Format(h.nodeName(), h.homeDir, h.quotedHomePath())
+		).With(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
-	return next + ", and start the agent. If the date is wrong, set the clock instead"
+	return problem.Do("{}, and start the agent. If the date is wrong, set the clock instead", next)
 }
 
 // enrollAgainHint explains how to enroll this host again and keep its settings.
-func (h *host) enrollAgainHint() string {
+func (h *host) enrollAgainHint() problem.Fix {
 	return problem.Do("on a keeper, run {}. Here, run {}, and paste the invitation",
 		problem.OnKeeper("secgossip invite {1}"), problem.Here(h.replaceHomeCommand("secgossip --home {2} enroll")),
-	).Format(h.nodeName(), h.homeDir)
+	).With(h.nodeName(), h.homeDir)
 }
 
 // replaceHomeCommand returns a command that moves the home {2} away, runs the command by to create a new home,
@@ -120,32 +122,33 @@ func (h *host) replaceHomeCommand(by string) string {
 }
 
 // missingHomeHint explains how to fix a missing or incomplete home.
-func (h *host) missingHomeHint() string {
+func (h *host) missingHomeHint() problem.Fix {
 	inner := string(h.homeDir.NestedHome())
 	switch _, err := os.Stat(string(h.homeDir)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
 		return problem.Do("a home was copied into this folder instead of replacing it: {}",
-			problem.Here("mv {1} {2}.new && rmdir {2} && mv {2}.new {2}")).Format(inner, h.homeDir)
+			problem.Here("mv {1} {2}.new && rmdir {2} && mv {2}.new {2}")).With(inner, h.homeDir)
 	case err != nil || h.homeDir.IsEmpty():
-		return "" // the error's own hint covers a missing home
+		return nil // the error's own hint covers a missing home
 	}
 	return h.newHomeHint()
 }
 
 // newHomeHint explains how to get a complete home again.
-func (h *host) newHomeHint() string {
+func (h *host) newHomeHint() problem.Fix {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
 		next = problem.Do("on the host with the root key, run {}, and copy {1} to this host as {3}.new. Here, run {}",
-			problem.OnRoot(issueHomeCommand), problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}")),
-		).Format(h.nodeName(), h.homeDir, h.quotedHomePath())
+			problem.OnRoot(issueHomeCommand),
+			problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}")),
+		).With(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
-	return "copy one whole home here. Or, " + next
+	return problem.Do("copy one whole home here. Or, {}", next)
 }
 
 // mixedHomeHint is like newHomeHint, but does not use the node name from the home, because the home mixes
 // files of several nodes.
-func (h *host) mixedHomeHint() string { return (&host{homeDir: h.homeDir}).newHomeHint() }
+func (h *host) mixedHomeHint() problem.Fix { return (&host{homeDir: h.homeDir}).newHomeHint() }
 
 // quotedHomePath returns the path of the home, quoted for a shell.
 func (h *host) quotedHomePath() string { return shell.Quote(string(h.homeDir)) }
@@ -155,14 +158,14 @@ func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 // issueHomeCommand creates the home of the keeper {1}. Other nodes use an invitation instead.
 const issueHomeCommand = "secgossip pki issue node {1} --role keeper --out {1}"
 
-func (h *host) bindAddressHint() string {
+func (h *host) bindAddressHint() problem.Fix {
 	return problem.Do("{} lists the addresses of this host: correct the setting in {1}. "+
-		"If the address appears later, the agent waits for it", problem.Here("ip address")).Format(h.faultyFile)
+		"If the address appears later, the agent waits for it", problem.Here("ip address")).With(h.faultyFile)
 }
 
-func (h *host) editSettingsHint() string {
+func (h *host) editSettingsHint() problem.Fix {
 	return problem.Do("correct it in {1}, and check the result with {}",
-		problem.Here("secgossip --home {2} agent --check")).Format(h.faultyFile, h.homeDir)
+		problem.Here("secgossip --home {2} agent --check")).With(h.faultyFile, h.homeDir)
 }
 
 // Explain converts an error that does not depend on a home to a Finding.
@@ -191,11 +194,11 @@ func FailedCallFinding(at homedir.Home, cause string, err error) Finding {
 func NoAnswerFinding(err error) Finding { return NewFinding(Agent, problem.AgentSilent.New(err)) }
 
 // startAgentHint returns the command that starts the agent of a home.
-func startAgentHint(at homedir.Home) string {
+func startAgentHint(at homedir.Home) problem.Fix {
 	if at == homedir.InstalledHome {
-		return problem.Run("systemctl enable --now secgossip").Format()
+		return problem.Here("systemctl enable --now secgossip")
 	}
-	return problem.Run("secgossip --home {1} agent").Format(at)
+	return problem.Here("secgossip --home {1} agent", at)
 }
 
 // ClusterFinding converts a problem from the agent to the format of doctor, which always includes a cause.
@@ -203,5 +206,6 @@ func ClusterFinding(reported Finding) Finding {
 	return Finding{
 		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),
 		Description: strings.TrimSuffix(reported.Description, ": "+reported.Cause), NextStep: reported.NextStep,
+		Fix: reported.Fix,
 	}
 }

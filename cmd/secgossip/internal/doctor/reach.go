@@ -104,23 +104,25 @@ func observedAddressText(endpoint string, seen []string) string {
 
 // firewalls lists the firewall tools of common distributions, each with its command to open a port.
 var firewalls = []struct{ program, open string }{
-	{"/usr/sbin/ufw", "ufw allow %s/%s"},
-	{"/usr/bin/firewall-cmd", "firewall-cmd --add-port=%s/%s && firewall-cmd --runtime-to-permanent"},
+	{"/usr/sbin/ufw", "ufw allow {1}/{2}"},
+	{"/usr/bin/firewall-cmd", "firewall-cmd --add-port={1}/{2} && firewall-cmd --runtime-to-permanent"},
 }
 
 // openPortHint explains how to open the port of an address in this host's firewall.
-func openPortHint(endpoint string, protocols ...string) string {
+func openPortHint(endpoint string, protocols ...string) problem.Fix {
 	_, port, _ := strings.Cut(endpoint[strings.LastIndex(endpoint, "]")+1:], ":")
 	for _, f := range firewalls {
 		if _, err := os.Stat(f.program); err != nil {
 			continue
 		}
-		var commands []string
+		var commands []problem.Fix
 		for _, protocol := range protocols {
-			commands = append(commands, fmt.Sprintf("`"+f.open+"`", port, protocol))
+			commands = append(commands, problem.Here(f.open, port, protocol))
 		}
-		return "open the port, here and in the firewalls in front of this host: " + strings.Join(commands, " and ")
+		return problem.Do("open the port, here and in the firewalls in front of this host: {}",
+			problem.Join(" and ", commands...))
 	}
-	return fmt.Sprintf("open port %s, %s, in the firewall of this host and the firewalls in front of it: `nft list ruleset` shows its rules",
-		port, strings.ToUpper(strings.Join(protocols, " and ")))
+	return problem.Do(
+		"open port {}, {}, in the firewall of this host and the firewalls in front of it: {} shows its rules", port,
+		strings.ToUpper(strings.Join(protocols, " and ")), problem.Here("nft list ruleset"))
 }
