@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"time"
 )
 
@@ -24,13 +23,4 @@ func measureCommand(name string, hasAddress bool, args ...string) measurement {
 		}
 		return []figure{{"the command `" + name + "`, median", "ms", milliseconds(time.Since(begun))}}, nil
 	}}
-}
-
-// measureSize returns the file size of a program, or nil if the program was not built.
-func measureSize(program string) []figure {
-	info, err := os.Stat(program)
-	if err != nil {
-		return nil
-	}
-	return []figure{{"the program", "MiB", float64(info.Size()) / (1 << 20)}}
 }

@@ -53,13 +53,10 @@ func measureDay(ctx context.Context, s system) ([]figure, error) {
 	if err := errors.Join(fireSteadily(ctx, s, dayEvents), wait(ctx, dayRest)); err != nil {
 		return nil, err
 	}
-	_, memory, share, err := sampleIdle(ctx, s)
-	if err != nil {
-		return nil, err
-	}
+	idle, err := sampleIdle(ctx, s)
 	const what = "after the events of a day: "
 	return []figure{
-		{what + "resident memory of an agent", "MiB", memory},
-		{what + "its share of it (Pss)", "MiB", share},
-	}, nil
+		{what + "resident memory of an agent", "MiB", idle.resident},
+		{what + "its share of it (Pss)", "MiB", idle.share},
+	}, err
 }

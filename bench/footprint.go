@@ -7,63 +7,73 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 )
 
-// footprintEvents is the number of events before the memory is measured.
-const footprintEvents = 12_000
+const (
+	// settleTime is the pause after startup in which an agent frees the memory that only the startup needed.
+	settleTime = 20 * time.Second
 
-// measureFootprint measures the idle processor time of the subjects, and their anonymous memory after events. All
-// clusters run at the same time, so that a change of the machine's speed affects them equally.
-func measureFootprint(ctx context.Context, subjects []subject) (result table, err error) {
-	var running []system
-	for _, subject := range subjects {
-		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", subject.setup.agents, subject.name)
-		s, startErr := subject.start(subject.setup)
-		if startErr != nil {
-			return result, fmt.Errorf("%s: %w", subject.name, startErr)
-		}
-		defer func() { err = errors.Join(err, s.stop()) }()
-		if err := awaitAll(ctx, s); err != nil {
-			return result, fmt.Errorf("%s: %w", subject.name, err)
-		}
-		running = append(running, s)
-	}
-	busy, memory, problems := make([]float64, len(running)), make([]float64, len(running)), make([]error, len(running))
-	var measuring sync.WaitGroup
-	for i, s := range running {
-		measuring.Go(func() { busy[i], memory[i], problems[i] = measureOneFootprint(ctx, s) })
-	}
-	measuring.Wait()
-	result.addRow("program", "idle processor time", "ratio", "anonymous memory after 12,000 events", "ratio")
-	for i, subject := range subjects {
-		result.addRow(subject.name, fmt.Sprintf("%.2f ms/s", busy[i]), ratio(busy[0], busy[i]),
-			fmt.Sprintf("%.1f MiB", memory[i]), ratio(memory[0], memory[i]))
-	}
-	return result, errors.Join(problems...)
+	// idleTime is the duration of the idle measurement. It is a minute, because agents do some work only once
+	// a minute.
+	idleTime = time.Minute
+
+	// sampleEvery is the interval between memory samples.
+	sampleEvery = 2 * time.Second
+
+	// footprintEvents is the number of events before the anonymous memory is measured.
+	footprintEvents = 12_000
+
+	// memoryBaseline is the release whose anonymous memory a later build should not exceed.
+	memoryBaseline = "3b0696b8"
+)
+
+// footprint lists the measurements of the part "footprint", which run in order on one cluster.
+var footprint = []measurement{{"idle", measureIdle}, {"memory after events", measureMemoryAfterEvents}}
+
+// idleUsage holds the averages of one idle agent.
+type idleUsage struct {
+	busy                       float64 // processor time in ms/s
+	resident, share, anonymous float64 // RSS, Pss and anonymous memory in MiB
 }
 
-// measureOneFootprint returns the idle processor time of an agent in ms/s, and its anonymous memory in MiB.
-func measureOneFootprint(ctx context.Context, s system) (busy, memory float64, err error) {
+func measureIdle(ctx context.Context, s system) ([]figure, error) {
 	s.closeClients()
 	if err := wait(ctx, settleTime); err != nil {
-		return 0, 0, err
+		return nil, err
 	}
-	before := threadTime(s)
-	if err := wait(ctx, idleTime); err != nil {
-		return 0, 0, err
-	}
-	busy = milliseconds(threadTime(s)-before) / idleTime.Seconds() / float64(s.size())
+	idle, err := sampleIdle(ctx, s)
+	return []figure{
+		{"resident memory of an idle agent", "MiB", idle.resident},
+		{"its share of it (Pss)", "MiB", idle.share},
+		{"processor of an idle agent", "ms/s", idle.busy},
+	}, err
+}
+
+func measureMemoryAfterEvents(ctx context.Context, s system) ([]figure, error) {
 	if err := errors.Join(fireSteadily(ctx, s, footprintEvents), wait(ctx, dayRest)); err != nil {
-		return 0, 0, err
+		return nil, err
 	}
-	const looks = 10
+	idle, err := sampleIdle(ctx, s)
+	return []figure{{"anonymous memory after 12,000 events", "MiB", idle.anonymous}}, err
+}
+
+// sampleIdle leaves the agents idle for idleTime, and measures them meanwhile.
+func sampleIdle(ctx context.Context, s system) (idle idleUsage, err error) {
+	s.closeClients()
+	const looks = int(idleTime / sampleEvery)
+	before, weight := threadTime(s), 1/float64(looks*s.size()<<20)
 	for range looks {
-		memory += anonymousMemory(s) / (1 << 20) / float64(looks*s.size())
-		err = wait(ctx, sampleEvery)
+		_, resident, share, err := usage(s)
+		if err := errors.Join(err, wait(ctx, sampleEvery)); err != nil {
+			return idle, err
+		}
+		idle.resident += resident * weight
+		idle.share += share * weight
+		idle.anonymous += anonymousMemory(s) * weight
 	}
-	return busy, memory, err
+	idle.busy = milliseconds(threadTime(s)-before) / idleTime.Seconds() / float64(s.size())
+	return idle, nil
 }
 
 // readProcesses returns the contents of the files that match a pattern in /proc/PID, for all processes of the agents.

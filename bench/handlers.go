@@ -14,7 +14,7 @@ import (
 const (
 	// handlerEvents is the number of events that are fired one at a time. handlerPause lets the handlers
 	// finish after each event.
-	handlerEvents = 60
+	handlerEvents = 20
 	handlerPause  = 300 * time.Millisecond
 
 	// handlerWait is the timeout for the handlers of one event.
@@ -64,7 +64,6 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 	what := fmt.Sprintf("event fired to handlers on all of %d agents", s.size())
 	return []figure{
 		{what + ", median", "ms", milliseconds(percentile(took, 50))},
-		{what + ", p99", "ms", milliseconds(percentile(took, 99))},
 		{what + ", longest", "ms", milliseconds(percentile(took, 100))},
 		{what + ": not run within " + handlerWait.String(), "%", 100 * float64(silent) / float64(handlerEvents*s.size())},
 		{

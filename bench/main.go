@@ -2,14 +2,13 @@
 //
 //	cd bench && go run . -bin ../bin/secgossip
 //	cd bench && go run . -bin ../bin/secgossip -parts kills,seal
-//	cd bench && go run . -bin ../bin/secgossip -parts footprint -former /opt/old/secgossip
+//	cd bench && go run . -bin ../bin/secgossip -parts commands -former c02a0b30
 //
 // It is a separate module, so that Serf's dependencies stay out of the product's go.sum.
 package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -88,32 +87,38 @@ type trial struct {
 
 	// turns is the number of repetitions while all clusters run together. With 0, each cluster runs alone and once.
 	turns int
+
+	// isSimultaneous measures all clusters at the same time. It suits measurements that mostly wait.
+	isSimultaneous bool
 }
 
 var parts = []part{
-	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0}}},
-	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 0}}},
+	{"footprint", []trial{{[]setup{{agents: 3, life: dayLife}}, footprint, 1, true}}},
+	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0, false}}},
+	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 1, true}}},
 	{"commands", []trial{
-		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 11},
-		{[]setup{{agents: 3}}, commands, 201},
+		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 11, false},
+		{[]setup{{agents: 3}}, commands, 201, false},
 	}},
 	{"stored", []trial{{
-		[]setup{{agents: 1, life: dayLife}, {agents: 1, life: dayLife, hasStoredEvents: true}}, []measurement{{"start", measureStartCost}}, 21,
+		[]setup{{agents: 1, life: dayLife}, {agents: 1, life: dayLife, hasStoredEvents: true}},
+		[]measurement{{"start", measureStartCost}}, 21, false,
 	}}},
 	{"handlers", []trial{
-		{[]setup{{agents: 1, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3},
-		{[]setup{{agents: 3, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3},
-		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 0},
+		{[]setup{{agents: 1, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3, false},
+		{[]setup{{agents: 3, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3, false},
+		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 0, false},
 	}},
 	{"rate", []trial{{[]setup{{agents: 3}}, []measurement{
 		{"one event at a time", measureRate(1)},
 		{"64 events at a time", measureRate(64)},
-	}, 5}}},
-	{"killed", []trial{{[]setup{{agents: 3, handlers: true}}, []measurement{{"killed under load", measureKilled}}, 0}}},
-	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 0}}},
-	{"seal", nil},      // needs no agents; see measureSealing
-	{"wait", nil},      // has its own tables; see measureWaits
-	{"footprint", nil}, // has its own table; see measureFootprint
+	}, 5, false}}},
+	{"killed", []trial{{
+		[]setup{{agents: 3, handlers: true}}, []measurement{{"killed under load", measureKilled}}, 0, false,
+	}}},
+	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 1, true}}},
+	{"seal", nil}, // needs no agents; see measureSealing
+	{"wait", nil}, // has its own tables; see measureWaits
 }
 
 func partNames() (names []string) {
@@ -128,16 +133,15 @@ func main() {
 	defer stop()
 	bin := flag.String("bin", "", "the program secgossip, built")
 	chosen := flag.String("parts", strings.Join(partNames(), ","), "what is measured")
-	systems := flag.String("systems", "secgossip,serf", "of which systems")
-	former := flag.String("former", "", "another build of secgossip for the part footprint")
+	former := flag.String("former", "", "a commit of this repository to measure too")
 	flag.Parse()
-	if err := run(ctx, *bin, *former, strings.Split(*chosen, ","), strings.Split(*systems, ",")); err != nil {
+	if err := run(ctx, *bin, *former, strings.Split(*chosen, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, bin, former string, chosen, systems []string) (err error) {
+func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 	if bin == "" {
 		return errors.New("-bin is missing: build secgossip first, with `make build`")
 	}
@@ -154,74 +158,70 @@ func run(ctx context.Context, bin, former string, chosen, systems []string) (err
 		return err
 	}
 	defer os.RemoveAll(folder)
-	serf := filepath.Join(folder, "serf")
-	if !slices.Contains(systems, "serf") || slices.Equal(chosen, []string{"wait"}) {
-		// Serf is not measured, so skip its build.
-	} else if out, err := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", serf, "github.com/hashicorp/serf/cmd/serf").CombinedOutput(); err != nil {
-		return fmt.Errorf("building serf: %w: %s", err, out)
+	if err := os.Chmod(folder, 0o755); err != nil { // agents of any user re-execute their program
+		return err
+	}
+	programs := []*program{newSecgossip(ctx, "secgossip", bin)}
+	if !slices.Equal(chosen, []string{"wait"}) {
+		serf, err := buildSerf(ctx, folder)
+		if err != nil {
+			return err
+		}
+		programs = append(programs, serf)
+	}
+	if former != "" {
+		build, err := buildCommit(ctx, folder, former)
+		if err != nil {
+			return err
+		}
+		programs = append(programs, build)
+	}
+	everywhere := programs // the programs of all parts; only "footprint" measures memoryBaseline
+	if slices.Contains(chosen, "footprint") && former != memoryBaseline {
+		if baseline, err := buildCommit(ctx, folder, memoryBaseline); err == nil {
+			programs = append(programs, baseline)
+		} else {
+			fmt.Printf("Skipped release %s: %v\n\n", memoryBaseline, err)
+		}
 	}
 	before := load()
 	if busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64); err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
 		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
 	}
-	ours, theirs := measureSize(bin), measureSize(serf)
-	startOurs := func(want setup) (system, error) { return startSecgossip(ctx, bin, want) }
-	startTheirs := func(want setup) (system, error) {
-		return startSerf(ctx, serf, filepath.Join(folder, rand.Text()), want)
-	}
 	var tables []table
+	var failed error
 	for _, p := range parts {
 		if !slices.Contains(chosen, p.name) {
 			continue
 		}
+		measured := everywhere
+		switch p.name {
+		case "footprint":
+			measured = programs
+		case "seal":
+			err = measureSealing(ctx, programs[0], programs[1])
+		case "wait":
+			tables, err = measureWaits(ctx, bin)
+		}
 		for _, t := range p.trials {
-			var subjects []subject
-			for _, want := range t.setups {
-				subjects = append(subjects, subject{"secgossip", want, startOurs, &ours}, subject{"serf", want, startTheirs, &theirs})
-			}
-			subjects = slices.DeleteFunc(subjects, func(s subject) bool { return !slices.Contains(systems, s.name) })
-			if err := measureSubjects(ctx, t, subjects); err != nil {
-				return err
-			}
+			err = errors.Join(err, runTrial(ctx, t, measured))
 		}
-		if p.name == "seal" {
-			fmt.Fprintln(os.Stderr, "measuring sealing")
-			if err := measureSealing(ctx, &ours, &theirs); err != nil {
-				return err
-			}
+		if err != nil {
+			// The other parts still run, because a whole run takes long.
+			failed, err = errors.Join(failed, fmt.Errorf("part %s: %w", p.name, err)), ctx.Err()
 		}
-		if p.name == "wait" {
-			more, err := measureWaits(ctx, bin)
-			if err != nil {
-				return err
-			}
-			tables = append(tables, more...)
-		}
-		if p.name == "footprint" {
-			want := setup{agents: 3, life: dayLife}
-			subjects := []subject{{"secgossip", want, startOurs, nil}}
-			if slices.Contains(systems, "serf") {
-				subjects = append(subjects, subject{"Serf", want, startTheirs, nil})
-			}
-			if former != "" {
-				startFormer := func(want setup) (system, error) { return startSecgossip(ctx, former, want) }
-				subjects = append(subjects, subject{"former build", want, startFormer, nil})
-			}
-			footprint, err := measureFootprint(ctx, subjects)
-			if err != nil {
-				return err
-			}
-			tables = append(tables, footprint)
+		if err != nil {
+			return failed
 		}
 	}
 	fmt.Printf("%s; load before %s, after %s\n\n", hardware(), before, load())
+	if len(programs) > 1 {
+		tables = append(tables, compareFigures(programs))
+	}
 	for _, t := range tables {
 		t.print(os.Stdout)
 	}
-	if len(ours) > 1 || len(theirs) > 1 { // the first figure is the size
-		printTable(os.Stdout, ours, theirs)
-	}
-	return nil
+	return failed
 }
 
 // busyLoad is the load per processor above which other processes distort the results.

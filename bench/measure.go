@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
+	"sync"
 	"time"
 )
 
@@ -29,7 +28,6 @@ type measurement struct {
 
 // basics lists the measurements of the part "basics", which run in order on one cluster.
 var basics = []measurement{
-	{"idle", measureIdle},
 	{"latency of an event", measureLatency},
 	{"1,000 events at 100/s", func(ctx context.Context, s system) ([]figure, error) {
 		return measureLoss(ctx, s, "1,000 of 64 B at 100/s", 1000, 64, 10*time.Millisecond)
@@ -45,58 +43,6 @@ var basics = []measurement{
 
 // errBusy is returned if an agent refuses an event because of overload.
 var errBusy = errors.New("busy")
-
-const (
-	// settleTime is the pause after startup in which an agent frees the memory that only the startup needed.
-	settleTime = 20 * time.Second
-
-	// idleTime is the duration of the idle measurement. It is a minute, because agents do some work only once
-	// a minute.
-	idleTime = time.Minute
-
-	// sampleEvery is the interval between memory samples in the idle measurement.
-	sampleEvery = 2 * time.Second
-)
-
-func measureIdle(ctx context.Context, s system) ([]figure, error) {
-	if err := wait(ctx, settleTime); err != nil {
-		return nil, err
-	}
-	busy, memory, share, err := sampleIdle(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	return []figure{
-		{"resident memory of an idle agent", "MiB", memory},
-		{"its share of it (Pss)", "MiB", share},
-		{"processor of an idle agent", "ms/s", milliseconds(busy) / idleTime.Seconds()},
-	}, nil
-}
-
-// sampleIdle leaves the agents idle for idleTime. It returns the averages per agent of the CPU time, the
-// resident memory and the Pss. Memory is in MiB.
-func sampleIdle(ctx context.Context, s system) (busy time.Duration, memory, share float64, err error) {
-	s.closeClients()
-	before, _, _, err := usage(s)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	agents := s.size()
-	const looks = int(idleTime / sampleEvery)
-	for range looks {
-		if err := wait(ctx, sampleEvery); err != nil {
-			return 0, 0, 0, err
-		}
-		now, m, p, err := usage(s)
-		if err != nil {
-			return 0, 0, 0, err
-		}
-		busy = (now - before) / time.Duration(agents)
-		memory += m / float64(looks*agents) / (1 << 20)
-		share += p / float64(looks*agents) / (1 << 20)
-	}
-	return busy, memory, share, nil
-}
 
 // measureStart measures the time until an additional agent answers a call.
 func measureStart(ctx context.Context, s system) ([]figure, error) {
@@ -185,12 +131,18 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 	}
 	took := time.Since(begun)
 	var lost, doubled int
+	var mu sync.Mutex
+	var counting sync.WaitGroup
 	for _, events := range streams[1:] {
-		l, d, err := countMissing(ctx, events, fired)
-		if err != nil {
-			return nil, err
-		}
-		lost, doubled = lost+l, doubled+d
+		counting.Go(func() {
+			l, d, countErr := countMissing(ctx, events, fired)
+			mu.Lock()
+			defer mu.Unlock()
+			lost, doubled, err = lost+l, doubled+d, errors.Join(err, countErr)
+		})
+	}
+	if counting.Wait(); err != nil {
+		return nil, err
 	}
 	others := float64(len(fired) * (s.size() - 1))
 	figures := []figure{{what + ": lost on the other agents", "%", 100 * float64(lost) / others}}
@@ -367,30 +319,9 @@ func processTree(pid int) []int {
 	return all
 }
 
-// printTable prints the results of both systems and their ratios as a Markdown table.
-func printTable(w io.Writer, ours, theirs []figure) {
-	table := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
-	row := func(cells ...string) { fmt.Fprintf(table, "| %s\t|\n", strings.Join(cells, "\t| ")) }
-	row("", "secgossip", "Serf", "ratio")
-	row("---", "---", "---", "---")
-	for _, f := range ours {
-		i := slices.IndexFunc(theirs, func(g figure) bool { return g.what == f.what })
-		if i < 0 {
-			row(f.what, f.text(), "", "")
-			continue
-		}
-		ratio := "-"
-		if theirs[i].value != 0 {
-			ratio = fmt.Sprintf("%.2f", f.value/theirs[i].value)
-		}
-		row(f.what, f.text(), theirs[i].text(), ratio)
+func (f figure) text() string {
+	if f.unit == "" {
+		return "-"
 	}
-	for _, f := range theirs {
-		if !slices.ContainsFunc(ours, func(g figure) bool { return g.what == f.what }) {
-			row(f.what, "", f.text(), "")
-		}
-	}
-	table.Flush()
+	return fmt.Sprintf("%.4g %s", f.value, f.unit)
 }
-
-func (f figure) text() string { return fmt.Sprintf("%.4g %s", f.value, f.unit) }

@@ -11,7 +11,7 @@ import (
 // measureSealing runs the packet benchmarks, which measure secgossip and memberlist in the same run. It
 // compares both sealing and opening in secgossip with sealing in memberlist, because memberlist classifies a
 // message before it opens it.
-func measureSealing(ctx context.Context, ours, theirs *[]figure) error {
+func measureSealing(ctx context.Context, ours, theirs *program) error {
 	bench := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "(Seal|Open)AgainstOthers/memberlist", "-cpu", "1", "./secgossip/internal/seal")
 	bench.Dir = ".."
 	out, err := bench.CombinedOutput()
@@ -27,13 +27,13 @@ func measureSealing(ctx context.Context, ours, theirs *[]figure) error {
 			}
 			switch {
 			case unit == "ns/seal":
-				*ours = append(*ours, figure{"to seal a packet of 1,182 bytes", "ns", value})
+				ours.figures = append(ours.figures, figure{"to seal a packet of 1,182 bytes", "ns", value})
 			case unit == "ns/open":
-				*ours = append(*ours, figure{"to open one; memberlist: to seal", "ns", value})
+				ours.figures = append(ours.figures, figure{"to open one; memberlist: to seal", "ns", value})
 			case unit == "ns/memberlist" && strings.Contains(line, "BenchmarkSeal"):
-				*theirs = append(*theirs, figure{"to seal a packet of 1,182 bytes", "ns", value})
+				theirs.figures = append(theirs.figures, figure{"to seal a packet of 1,182 bytes", "ns", value})
 			case unit == "ns/memberlist":
-				*theirs = append(*theirs, figure{"to open one; memberlist: to seal", "ns", value})
+				theirs.figures = append(theirs.figures, figure{"to open one; memberlist: to seal", "ns", value})
 			}
 		}
 	}

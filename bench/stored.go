@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 )
 
@@ -21,8 +19,11 @@ const (
 	startRest = 200 * time.Millisecond
 )
 
-// storeEvents fires storedEvents events, and waits until they have expired.
-func storeEvents(ctx context.Context, s system) error {
+// storeEvents fires storedEvents events if the setup demands that, and waits until they have expired.
+func storeEvents(ctx context.Context, s subject) error {
+	if !s.setup.hasStoredEvents {
+		return nil
+	}
 	for number := range storedEvents {
 		if err := s.fire(ctx, padded(fmt.Sprintf("stored-%d-", number), ratePayload)); err != nil {
 			return fmt.Errorf("event %d: %w", number, err)
@@ -43,29 +44,5 @@ func measureStartCost(ctx context.Context, s system) ([]figure, error) {
 	if err := errors.Join(awaitAll(ctx, s), wait(ctx, startRest)); err != nil {
 		return nil, err
 	}
-	cost, err := runTimeOfTree(s.pid(0))
-	return []figure{{"processor time of a start", "ms", milliseconds(cost)}}, err
-}
-
-// runTimeOfTree returns the processor time of all threads of a process and its descendants. It reads the scheduler's
-// statistics, because the ticks of usageOf are too coarse for a start.
-func runTimeOfTree(pid int) (total time.Duration, err error) {
-	for _, process := range processTree(pid) {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", process)) // the pattern is valid
-		for _, path := range threads {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				continue // the thread has ended
-			}
-			var running time.Duration
-			if _, err := fmt.Sscan(string(text), &running); err != nil {
-				return 0, fmt.Errorf("%s: %w", path, err)
-			}
-			total += running
-		}
-	}
-	if total == 0 {
-		return 0, fmt.Errorf("the kernel has no scheduler statistics for process %d", pid)
-	}
-	return total, nil
+	return []figure{{"processor time of a start", "ms", milliseconds(threadTime(s))}}, nil
 }

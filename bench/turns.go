@@ -5,74 +5,96 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 )
 
-// subject is a cluster of one system that is measured.
+// subject is a running cluster of one program.
 type subject struct {
-	name    string // "secgossip" or "serf"
+	system
+	program *program
 	setup   setup
-	start   func(setup) (system, error)
-	figures *[]figure // receives the results
 }
 
-// measureSubjects runs the measurements of a trial on each subject.
-func measureSubjects(ctx context.Context, t trial, subjects []subject) error {
+// runTrial runs a trial on clusters of all programs, and adds the results to their figures.
+func runTrial(ctx context.Context, t trial, programs []*program) error {
 	if t.turns > 0 {
-		return measureInTurns(ctx, subjects, t.measurements, t.turns)
+		return measureInTurns(ctx, t, programs)
 	}
-	for _, measured := range subjects {
-		if err := measureInTurns(ctx, []subject{measured}, t.measurements, 1); err != nil {
+	t.turns = 1
+	for _, p := range programs {
+		if err := measureInTurns(ctx, t, []*program{p}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// measureInTurns starts all subjects, repeats each measurement on them in turns, and records the median of each figure.
-// A virtual machine changes its speed within seconds. Turns let such a change affect all subjects equally.
-func measureInTurns(ctx context.Context, subjects []subject, measurements []measurement, turns int) (err error) {
-	var running []system
+// measureInTurns starts all clusters, repeats each measurement on them in turns, and records the median of each figure.
+// A virtual machine changes its speed within seconds. Turns let such a change affect all clusters equally.
+func measureInTurns(ctx context.Context, t trial, programs []*program) (err error) {
+	var subjects []subject
 	defer func() {
-		for _, s := range running {
+		for _, s := range subjects {
 			err = errors.Join(err, s.stop())
 		}
 	}()
-	for _, subject := range subjects {
-		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", subject.setup.agents, subject.name)
-		s, err := subject.start(subject.setup)
-		if err == nil {
-			running = append(running, s)
-			err = awaitAll(ctx, s)
-		}
-		if err == nil && subject.setup.hasStoredEvents {
-			err = storeEvents(ctx, s)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", subject.name, err)
-		}
-	}
-	for _, m := range measurements {
-		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
-		results := make([][][]figure, len(subjects)) // by subject and turn
-		for range turns {
-			for i, s := range running {
-				figures, err := m.measure(ctx, s)
-				if err != nil {
-					return fmt.Errorf("%s: %s: %w", subjects[i].name, m.what, err)
-				}
-				results[i] = append(results[i], figures)
+	for _, want := range t.setups {
+		for _, p := range programs {
+			fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", want.agents, p.name)
+			s, err := p.start(want)
+			if err == nil {
+				subjects = append(subjects, subject{s, p, want})
+				err = awaitAll(ctx, s)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", p.name, err)
 			}
 		}
-		for i, subject := range subjects {
+	}
+	if err := forEachSubject(subjects, true, func(_ int, s subject) error { return storeEvents(ctx, s) }); err != nil {
+		return err
+	}
+	for _, m := range t.measurements {
+		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
+		results := make([][][]figure, len(subjects)) // by subject and turn
+		for range t.turns {
+			err := forEachSubject(subjects, t.isSimultaneous, func(i int, s subject) error {
+				figures, err := m.measure(ctx, s.system)
+				results[i] = append(results[i], figures)
+				return err
+			})
+			if err != nil {
+				return fmt.Errorf("%s: %w", m.what, err)
+			}
+		}
+		for i, s := range subjects {
 			for _, f := range medianFigures(results[i]) {
-				if subject.setup.hasStoredEvents {
+				if s.setup.hasStoredEvents {
 					f.what += storedEventsLabel
 				}
-				*subject.figures = append(*subject.figures, f)
+				s.program.figures = append(s.program.figures, f)
 			}
 		}
 	}
 	return nil
+}
+
+// forEachSubject calls do for all subjects, at the same time or in order, and waits for the calls.
+func forEachSubject(subjects []subject, isSimultaneous bool, do func(int, subject) error) error {
+	problems := make([]error, len(subjects))
+	var running sync.WaitGroup
+	for i, s := range subjects {
+		running.Go(func() {
+			if err := do(i, s); err != nil {
+				problems[i] = fmt.Errorf("%s: %w", s.program.name, err)
+			}
+		})
+		if !isSimultaneous {
+			running.Wait()
+		}
+	}
+	running.Wait()
+	return errors.Join(problems...)
 }
 
 // medianFigures returns the median of each figure. All turns have the same figures in the same order.
