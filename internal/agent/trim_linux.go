@@ -26,8 +26,8 @@ const (
 	trimEvery = 20 * time.Second
 
 	// minAllocationForGC is the number of bytes that must be allocated between two forced garbage
-	// collections. An idle runner needs hours to allocate this much.
-	minAllocationForGC = 2 << 20
+	// collections. An idle runner needs minutes to allocate this much.
+	minAllocationForGC = 384 << 10
 )
 
 // pageRange is a range of virtual addresses.

@@ -232,7 +232,9 @@ func (l *Log) markWritten(records, size int, head Head) {
 	l.size += int64(size)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queue, l.head = l.queue[records:], head
+	if l.queue, l.head = l.queue[records:], head; len(l.queue) == 0 {
+		l.queue = nil // release the written records
+	}
 }
 
 // encodeRecords returns the lines of the records that follow head, and the new head.
