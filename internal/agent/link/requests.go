@@ -8,8 +8,18 @@ import secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 // StatusRequest asks for the status of the runner and its handlers.
 type StatusRequest struct {
 	returns[Report]
-	IsOnlyValues bool // report only Values, so that the runner reads no file
+	Scope StatusScope
 }
+
+// StatusScope selects the parts of a Report. The smaller scopes are quick, because the runner reads no file for them.
+type StatusScope uint8
+
+// The scopes, the largest first.
+const (
+	ScopeAll      StatusScope = iota
+	ScopeHandlers             // Handlers, Values, LateRuns and the counters
+	ScopeValues               // Values
+)
 
 // Report is the status of the runner.
 type Report struct {

@@ -10,32 +10,43 @@ import (
 )
 
 const (
-	healthCheckInterval  = 5 * time.Second // time between checks for a change
-	healthReportInterval = time.Minute     // maximum time between reports; a third of systemd's WatchdogSec
+	healthCheckInterval  = 5 * time.Second  // time between two counts of the live members
+	problemCheckInterval = 18 * time.Second // age at which the list of problems is replaced, if the count is the same
+	healthReportInterval = time.Minute      // maximum time between reports; a third of systemd's WatchdogSec
 )
 
 // reportHealth sends the number of live members and the current problems to the runner, until the agent stops.
 func (p *process) reportHealth(l *link.Link) {
-	var last *link.Health
-	var lastReport time.Time
-	for range pace.TickFromNow(p.ctx, healthCheckInterval) {
-		if report := p.healthReport(); last == nil || report.AliveCount != last.AliveCount ||
-			!slices.Equal(report.Problems, last.Problems) || time.Since(lastReport) >= healthReportInterval {
+	last := new(link.Health)
+	var lastCheck, lastReport time.Time
+	for now := range pace.TickFromNow(p.ctx, healthCheckInterval) {
+		alive := p.countLiveMembers()
+		if alive == last.AliveCount && now.Sub(lastCheck) < problemCheckInterval {
+			continue
+		}
+		report := p.healthReport(alive)
+		lastCheck = now
+		if alive != last.AliveCount || !slices.Equal(report.Problems, last.Problems) ||
+			now.Sub(lastReport) >= healthReportInterval {
 			if l.Send(report) != nil {
 				return // the runner is gone, and this process is about to end
 			}
-			last, lastReport = report, time.Now()
+			last, lastReport = report, now
 		}
 	}
 }
 
-func (p *process) healthReport() *link.Health {
-	m := new(link.Health)
+func (p *process) countLiveMembers() (count int) {
 	for _, member := range p.node.Members() {
 		if member.Status.IsLive() {
-			m.AliveCount++
+			count++
 		}
 	}
+	return count
+}
+
+func (p *process) healthReport(aliveCount int) *link.Health {
+	m := &link.Health{AliveCount: aliveCount}
 	for _, problem := range p.node.ListProblems() {
 		if problem.Severity != secgossip.SeverityAdvice {
 			m.Problems = append(m.Problems, p.options.paths.rewrite(problem.String()))

@@ -56,7 +56,7 @@ func (r *runnerClient) valueState(node *secgossip.Node, q secgossip.Query) reply
 	if value.Number < q.LTime {
 		return reply.Busy
 	}
-	status, err := callWithLargeResult(r, &link.StatusRequest{IsOnlyValues: true})
+	status, err := callWithLargeResult(r, &link.StatusRequest{Scope: link.ScopeValues})
 	if err != nil {
 		return reply.Answer
 	}

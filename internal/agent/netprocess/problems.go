@@ -60,7 +60,7 @@ func (s *problemSet) listActive() (all []problem.Problem) {
 // cluster's problem list.
 func (p *process) localProblems() []problem.Problem {
 	all := p.problems.listActive()
-	status, _ := p.runner.Status() // after an error, the previous status
+	status := p.runner.recentStatus()
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
 	}

@@ -35,6 +35,8 @@ type runnerClient struct {
 	providers   [link.MaxProviders]atomic.Pointer[link.DiscoverResult] // latest result of each provider
 	// statusSlot is a semaphore that allows one callWithLargeResult at a time.
 	statusSlot chan struct{}
+	// nextFileCheck is the time after which recentStatus lets the runner read its files again.
+	nextFileCheck atomic.Pointer[time.Time]
 
 	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
 
@@ -95,7 +97,30 @@ func (r *runnerClient) Status() (*link.Report, error) {
 		return r.lastStatus.Load(), err
 	}
 	r.lastStatus.Store(&report)
+	r.nextFileCheck.Store(new(time.Now().Add(fileCheckInterval)))
 	return &report, nil
+}
+
+// fileCheckInterval is the maximum age of the findings in files that recentStatus reports. Reading the files at
+// each search for problems would double the processor time of an idle runner.
+const fileCheckInterval = 20 * time.Second
+
+// recentStatus is like Status, but only the state of the handlers is always current. While the files cause a
+// warning, the runner reads them at each call, so that the warning ends with its cause.
+func (r *runnerClient) recentStatus() *link.Report {
+	last, next := r.lastStatus.Load(), r.nextFileCheck.Load()
+	if next == nil || time.Now().After(*next) || len(last.Restart)+len(last.UnusedFiles) > 0 {
+		status, _ := r.Status() // after an error, the previous status
+		return status
+	}
+	current, err := callWithLargeResult(r, &link.StatusRequest{Scope: link.ScopeHandlers})
+	if err != nil {
+		return last
+	}
+	status := *last
+	status.Handlers, status.Values, status.LateRuns = current.Handlers, current.Values, current.LateRuns
+	r.lastStatus.CompareAndSwap(last, &status)
+	return &status
 }
 
 // ListRuns returns the latest runs that match the request.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
@@ -25,6 +26,37 @@ func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 		}
 		_ = r.link.Close()
 		b.Close()
+	})
+}
+
+func TestRecentStatusReadsFilesRarelyUnlessTheyCauseAWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := net.Pipe()
+		r, runner := newRunnerClient(link.New(a, link.Network)), link.New(b, link.Runner)
+		defer r.link.Close()
+		defer runner.Close()
+		var changedKeys []string
+		var late []link.LateRun
+		go r.link.Serve()
+		go runner.Serve(link.OnCall(nil, func(_ context.Context, request *link.StatusRequest) (link.Report, error) {
+			if request.Scope != link.ScopeAll {
+				return link.Report{LateRuns: late}, nil
+			}
+			return link.Report{LateRuns: late, Restart: changedKeys}, nil
+		}))
+		expect := func(when string, wantKeys, wantLate int) {
+			t.Helper()
+			if got := r.recentStatus(); len(got.Restart) != wantKeys || len(got.LateRuns) != wantLate {
+				t.Errorf("%s: got %+v, want %d changed keys and %d late runs", when, got, wantKeys, wantLate)
+			}
+		}
+		expect("at first", 0, 0)
+		changedKeys, late = []string{"bind"}, []link.LateRun{{Name: "deploy"}}
+		expect("right after a change", 0, 1)
+		time.Sleep(fileCheckInterval + time.Second)
+		expect("after the interval", 1, 1)
+		changedKeys = nil
+		expect("right after the repair", 0, 1)
 	})
 }
 

@@ -54,13 +54,17 @@ func (l *latestEvents) lookUp(name string) reconcile.Event {
 // for a query to a few named hosts, the output of the runs. Ack serves as this flag because older members
 // would not forward a query with a new field.
 func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
-	progress, err := r.readProgress(string(q.Payload))
-	switch {
-	case err != nil:
-	case !q.Ack:
-		if outcome.IsHeldQuery(q.Name, q.Timeout) && progress.GetState() == reconcile.StateDone {
+	if outcome.IsHeldQuery(q.Name, q.Timeout) && !q.Ack {
+		// A completed value needs no list of unused files.
+		progress, err := r.readProgress(string(q.Payload), link.ScopeHandlers)
+		if err == nil && progress.GetState() == reconcile.StateDone {
 			progress.NoNotes = r.hasNoNotes(q, progress.GetId())
+			return proto.Marshal(progress)
 		}
+	}
+	progress, err := r.readProgress(string(q.Payload), link.ScopeAll)
+	switch {
+	case err != nil || !q.Ack:
 	case len(q.Nodes) == 0:
 		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: string(q.Payload)})
 	case len(q.Nodes) <= reconcile.MaxOutputHosts:
@@ -74,7 +78,7 @@ func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
 
 // ValueProgress returns the state of the handlers for the named value, with the history of their runs.
 func (r *runnerClient) ValueProgress(name string) (*secgossipv1.ValueProgress, error) {
-	progress, err := r.readProgress(name)
+	progress, err := r.readProgress(name, link.ScopeAll)
 	if err == nil {
 		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: name})
 	}
@@ -82,18 +86,18 @@ func (r *runnerClient) ValueProgress(name string) (*secgossipv1.ValueProgress, e
 }
 
 // readProgress returns the state of the handlers for the named value.
-func (r *runnerClient) readProgress(name string) (*secgossipv1.ValueProgress, error) {
-	status, err := r.Status()
+func (r *runnerClient) readProgress(name string, scope link.StatusScope) (*secgossipv1.ValueProgress, error) {
+	status, err := callWithLargeResult(r, &link.StatusRequest{Scope: scope})
 	if err != nil {
 		return nil, err
 	}
 	progress := &secgossipv1.ValueProgress{Name: name}
 	for _, value := range status.Values {
 		if value.GetName() == name {
-			progress = proto.CloneOf(value) // other goroutines read the status
+			progress = value
 		}
 	}
-	explainMissingHandler(progress, status)
+	explainMissingHandler(progress, &status)
 	facts := new(secgossipv1.RolloutFacts)
 	for _, h := range status.Handlers {
 		spec := specOfFilters(h.Record.GetFilters())

@@ -18,24 +18,26 @@ import (
 
 // reportStatus returns the status of the runner and its handlers.
 func (r *Runner) reportStatus(_ context.Context, request *link.StatusRequest) (link.Report, error) {
-	if request != nil && request.IsOnlyValues {
+	if request.Scope == link.ScopeValues {
 		return link.Report{Values: r.listValueProgress()}, nil
 	}
 	r.folder.awaitUpdate()
 	totals, stats := r.handlers.Totals(), r.handlers.Stats()
 	report := link.Report{
-		RefusedCount: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
-		Runs: totals.Runs, Failures: totals.Failures, DroppedCount: totals.Dropped,
-		Values: r.listValueProgress(),
+		RefusedCount: r.refusedCount, Runs: totals.Runs, Failures: totals.Failures, DroppedCount: totals.Dropped,
+		Values: r.listValueProgress(), LateRuns: r.reportLateRuns(),
 	}
+	for _, s := range stats[:min(len(stats), link.MaxHandlers)] {
+		report.Handlers = append(report.Handlers, encodeHandlerStatus(s))
+	}
+	if request.Scope == link.ScopeHandlers {
+		return report, nil
+	}
+	report.HasRoot, report.HasRootCopies = r.home.HasRoot(), r.home.HasRootCopies()
 	if inner := r.home.NestedHome(); inner != "" {
 		report.NestedHome = link.TruncateText(filepath.Base(string(inner)), link.MaxName)
 	}
 	r.reportUnusedFiles(&report)
-	for _, s := range stats[:min(len(stats), link.MaxHandlers)] {
-		report.Handlers = append(report.Handlers, encodeHandlerStatus(s))
-	}
-	report.LateRuns = r.reportLateRuns()
 	report.EndingClients = r.reportEndingClients(time.Now())
 	return report, nil
 }

@@ -33,10 +33,11 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	for _, layer := range s.Layers {
 		sections["confinement"][layer.Name] = fmt.Sprintf("enforced: %t (%s)", layer.Enforced, layer.Detail)
 	}
+	// The status comes first, so that the node's problems are current. After an error, it is the previous status.
+	status, _ := s.Runner.Status()
 	maps.Copy(sections, s.Node.Info())
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
-	status, _ := s.Runner.Status() // after an error, the previous status
 	for _, reported := range status.Handlers {
 		h := reported.Record
 		for _, layer := range h.GetLayers() {

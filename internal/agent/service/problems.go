@@ -19,6 +19,7 @@ import (
 func (s *service) ListProblems(
 	context.Context, *secgossipv1.ListProblemsRequest,
 ) (*secgossipv1.ListProblemsResponse, error) {
+	_, _ = s.Runner.Status() // the runner reads its files, so that their problems are current
 	out := new(secgossipv1.ListProblemsResponse)
 	for _, p := range s.Node.ListProblems() {
 		out.Problems = append(out.Problems, &secgossipv1.Problem{
