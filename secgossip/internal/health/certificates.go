@@ -133,12 +133,14 @@ func formatExpiry(end, now time.Time) string {
 }
 
 // joinTruncated joins the first eight entries of a list and appends the number of omitted entries.
-func joinTruncated(all []string) string {
-	const most = 8
+func joinTruncated(all []string) string { return strings.Join(truncateList(all, 8), ", ") }
+
+// truncateList replaces the entries after the first most entries with their number.
+func truncateList(all []string, most int) []string {
 	if more := len(all) - most; more > 0 {
-		all = append(all[:most:most], fmt.Sprintf("and %d more", more))
+		return append(all[:most:most], fmt.Sprintf("and %d more", more))
 	}
-	return strings.Join(all, ", ")
+	return all
 }
 
 // reenrollHint returns the instructions for giving this node a new identity.

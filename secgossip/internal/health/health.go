@@ -161,9 +161,12 @@ func New(config Config) *Monitor {
 }
 
 // List returns the current problems of this host and the cluster, and the problems that other hosts report.
-func (m *Monitor) List() []problem.Problem {
+func (m *Monitor) List() []problem.Problem { return m.mergeWithRemote(m.findProblems()) }
+
+// mergeWithRemote combines problems that this host has found with the problems that other hosts report.
+func (m *Monitor) mergeWithRemote(found []problem.Problem) []problem.Problem {
 	var own []problem.Problem
-	for _, p := range m.findProblems() {
+	for _, p := range found {
 		own = append(own, m.describeProblem(p))
 	}
 	return problems.Merge(string(m.config.Name), own, m.config.Exchange.RemoteProblems())
@@ -173,14 +176,8 @@ func (m *Monitor) List() []problem.Problem {
 // call List. It omits advice and derived problems, because early clients derive these problems themselves and warn
 // about every entry.
 func (m *Monitor) LegacyProblemInfo() (next, causes map[string]string) {
-	var all []problem.Problem
-	for _, p := range m.findProblems() {
-		if !isDerived(p) {
-			all = append(all, m.describeProblem(p))
-		}
-	}
 	next, causes = make(map[string]string), make(map[string]string)
-	for _, p := range problems.Merge(string(m.config.Name), all, m.config.Exchange.RemoteProblems()) {
+	for _, p := range m.mergeWithRemote(slices.DeleteFunc(m.findProblems(), isDerived)) {
 		if p.Severity != problem.Advice {
 			next[p.String()], causes[p.String()] = p.Step(), p.Cause
 		}

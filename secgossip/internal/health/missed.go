@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/problem"
@@ -41,15 +42,8 @@ func missedEventsText(count uint64) string {
 	return fmt.Sprintf("%d events", count)
 }
 
-// joinLatestFirst joins the last five entries of a list in reverse order and appends the number of omitted entries.
+// joinLatestFirst reverses a list, joins its first five entries, and appends the number of omitted entries.
 func joinLatestFirst(all []string) string {
-	const most = 5
-	var some []string
-	for i := len(all) - 1; i >= 0 && len(some) < most; i-- {
-		some = append(some, all[i])
-	}
-	if more := len(all) - len(some); more > 0 {
-		some = append(some, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(some, "; ")
+	slices.Reverse(all)
+	return strings.Join(truncateList(all, 5), "; ")
 }
