@@ -77,11 +77,7 @@ func New(config Config) (*Confinement, error) {
 		logger: config.Logger,
 	}
 	var problems []error
-	report := func(err error) {
-		if err != nil {
-			problems = append(problems, err)
-		}
-	}
+	report := func(err error) { problems = append(problems, err) } // errors.Join discards nil
 	groups, err := os.Getgroups()
 	report(err)
 	c.account, err = chooseAccount(config.User, os.Geteuid(), os.Getegid(), groups)
@@ -177,7 +173,7 @@ func (c *Confinement) checkWritable(path string) error {
 	if physical != filepath.Clean(path) {
 		c.linkedPaths = append(c.linkedPaths, path)
 	}
-	fd, err := openWritable(physical)
+	found, err := openWritable(physical)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return problem.WithFix(fmt.Errorf("writable path %q does not exist", path),
@@ -185,12 +181,8 @@ func (c *Confinement) checkWritable(path string) error {
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}
-	defer unix.Close(fd)
-	var stat unix.Stat_t
-	if err := unix.Fstat(fd, &stat); err != nil {
-		return fmt.Errorf("writable path %q: %w", path, err)
-	}
-	if kind := stat.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFDIR {
+	unix.Close(found.fd)
+	if kind := found.stat.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFDIR {
 		return fmt.Errorf("writable path %q is neither a regular file nor a directory", path)
 	}
 	return c.checkOverlap(path, physical)
@@ -242,11 +234,11 @@ func (c *Confinement) checkProgram() error {
 //
 // openat2(2) could do this in one call, but service managers and container runtimes block that call, because
 // their filters cannot inspect its flags.
-func openWritable(path string) (fd int, err error) {
+func openWritable(path string) (pathHandle, error) {
 	here, err := openPathComponent(unix.AT_FDCWD, "/", "/")
 	for name := range strings.SplitSeq(path, "/") {
 		if err != nil {
-			return -1, err
+			return pathHandle{}, err
 		}
 		if name == "" || name == "." {
 			continue
@@ -256,13 +248,10 @@ func openWritable(path string) (fd int, err error) {
 		unix.Close(dir.fd)
 		if err == nil && here.stat.Mode&unix.S_IFMT == unix.S_IFLNK {
 			unix.Close(here.fd)
-			err = &fs.PathError{Op: "open", Path: here.path, Err: unix.ELOOP}
+			return pathHandle{}, &fs.PathError{Op: "open", Path: here.path, Err: unix.ELOOP}
 		}
 	}
-	if err != nil {
-		return -1, err
-	}
-	return here.fd, nil
+	return here, err
 }
 
 // isAboveAnyPath reports whether any of paths lies within dir.

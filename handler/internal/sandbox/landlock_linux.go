@@ -48,20 +48,16 @@ func rulesForWritablePaths(spec *spec) (rules []landlock.Rule, opened []int, err
 	// Shell scripts often open /dev/null for reading and writing.
 	rules = []landlock.Rule{landlock.RWFiles("/dev/null"), directoryRule(spec.Work, spec.Landlock)}
 	for _, path := range spec.WritablePaths {
-		fd, err := openWritable(path)
+		found, err := openWritable(path)
 		if err != nil {
 			return nil, opened, fmt.Errorf("writable path: %w", err)
 		}
-		opened = append(opened, fd)
-		var stat unix.Stat_t
-		if err := unix.Fstat(fd, &stat); err != nil {
-			return nil, opened, fmt.Errorf("writable path %q: %w", path, err)
-		}
+		opened = append(opened, found.fd)
 		// Use the descriptor, so that the rule applies to the file that openWritable has checked.
-		if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
-			rules = append(rules, directoryRule(fdPath(fd), spec.Landlock))
+		if found.stat.Mode&unix.S_IFMT == unix.S_IFDIR {
+			rules = append(rules, directoryRule(fdPath(found.fd), spec.Landlock))
 		} else {
-			rules = append(rules, landlock.RWFiles(fdPath(fd)))
+			rules = append(rules, landlock.RWFiles(fdPath(found.fd)))
 		}
 	}
 	return rules, opened, nil

@@ -138,12 +138,12 @@ func (t *mountTree) mountWritable(writable []string) error {
 		}
 	}
 	for _, path := range writable {
-		fd, err := openWritable(path)
+		found, err := openWritable(path)
 		if err != nil {
 			return fmt.Errorf("writable path: %w", err)
 		}
-		err = t.BindPath(fdPath(fd), path) // the file that openWritable has checked
-		unix.Close(fd)
+		err = t.BindPath(fdPath(found.fd), path) // the file that openWritable has checked
+		unix.Close(found.fd)
 		if err != nil {
 			return err
 		}

@@ -112,11 +112,11 @@ func confineSelf(spec *spec) (listener int, err error) {
 	}
 	for _, path := range spec.WritablePaths {
 		// Check the path first, because an error in isolate would be taken for missing namespace support.
-		fd, err := openWritable(path)
+		found, err := openWritable(path)
 		if err != nil {
 			return -1, fmt.Errorf("writable path: %w", err)
 		}
-		unix.Close(fd)
+		unix.Close(found.fd)
 	}
 	if err := setUpMounts(spec); err != nil {
 		return -1, newNamespaceError(err)
