@@ -148,12 +148,8 @@ func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 // findFailedAction returns the name and the output of the last failed run.
 func findFailedAction(runs []*actionRun) (name string, output []byte) {
 	for _, run := range runs {
-		select {
-		case <-run.doneCh:
-			if run.outcome.ExitCode != 0 {
-				name, output = run.name, run.output
-			}
-		default:
+		if isClosed(run.doneCh) && run.outcome.ExitCode != 0 {
+			name, output = run.name, run.output
 		}
 	}
 	return name, output

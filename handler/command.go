@@ -32,8 +32,7 @@ func (s Spec) detectShell() Spec {
 func isOnPath(word string) bool {
 	return !strings.ContainsRune(word, '/') &&
 		slices.ContainsFunc(filepath.SplitList(sandbox.Path), func(folder string) bool {
-			info, err := os.Stat(filepath.Join(folder, word))
-			return err == nil && info.Mode().IsRegular()
+			return isFile(filepath.Join(folder, word), false)
 		})
 }
 

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -135,12 +136,7 @@ func isNamePattern(name string) bool {
 }
 
 // title returns the name of the handler, or its spec if it has no name.
-func (s Spec) title() string {
-	if s.Name != "" {
-		return s.Name
-	}
-	return s.String()
-}
+func (s Spec) title() string { return cmp.Or(s.Name, s.String()) }
 
 // String formats the spec for ParseSpec. It always includes the filter, even *, and omits the name and the settings.
 func (s Spec) String() string {
