@@ -31,7 +31,6 @@ type observer struct {
 
 	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
 
-	node atomic.Pointer[secgossip.Node] // nil until the node has started
 }
 
 // startCoalescing enables the coalescing of member events and user events.
@@ -62,7 +61,7 @@ func (o *observer) MemberEvent(kind string, m secgossip.Member) {
 
 // deliverMemberEvent sends one event for all the given members to the runner and to streams.
 func (o *observer) deliverMemberEvent(kind string, members []secgossip.Member) {
-	if node := o.node.Load(); node != nil {
+	if node := o.runner.answers.Load().Node.Load(); node != nil {
 		markGoneMembers(members, node.Member)
 	}
 	o.logDeliveryError(o.runner.sendMembers(kind, members))

@@ -149,7 +149,6 @@ func (p *process) startNode() error {
 	if err != nil {
 		return explainListenError("bind", p.settings.Bind.Addr, p.stateDir.Explain(err))
 	}
-	p.observer.node.Store(p.node)
 	return nil
 }
 

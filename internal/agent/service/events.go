@@ -89,26 +89,18 @@ func (s *service) StreamEvents(
 	}
 	subscriber.history = nil
 	losses := droppedRecordLog{logger: s.Logger}
-	for {
+	for isStopping := false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-s.Context.Done():
-			// Send the remaining records before the agent stops.
-			for {
-				records, dropped := subscriber.Take()
-				if len(records) == 0 {
-					return nil
-				}
-				if err := stream.Send(&secgossipv1.StreamEventsResponse{
-					Records: records, Dropped: dropped,
-				}); err != nil {
-					return err
-				}
-			}
+			isStopping = true
 		case <-subscriber.wake:
 		}
 		records, dropped := subscriber.Take()
+		if isStopping && len(records) == 0 { // the remaining records were sent before the agent stops
+			return nil
+		}
 		losses.countDropped(dropped)
 		if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
 			return err
