@@ -1,6 +1,7 @@
 package netprocess
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -58,10 +60,8 @@ func (p *process) awaitAddress(options startOptions, setting, address string, li
 			p.dispatcher.setWaitReason(waitText(wait))
 			p.runner.reportWait(wait)
 		}
-		select {
-		case <-options.ctx.Done():
+		if !retry.Sleep(options.ctx, listenRetryInterval) {
 			return link.ErrStartCanceled
-		case <-time.After(listenRetryInterval):
 		}
 	}
 }
@@ -95,10 +95,11 @@ type deferredListener struct {
 	placeholder  deferredAddr
 	reportResult func(error) // called after each attempt to listen; nil means success
 
+	ctx    context.Context // cancelled by Close
+	cancel context.CancelFunc
+
 	mu       sync.Mutex
 	listener net.Listener // nil until listen succeeds
-	closeCh  chan struct{}
-	once     sync.Once
 }
 
 // deferredAddr is the address that a deferredListener reports before it is bound. The banner prints it.
@@ -126,9 +127,9 @@ func (p *process) listenLater(setting, address string, listen func() (net.Listen
 	if isPortInUse(reason) {
 		when = " (once the port is free)"
 	}
-	return &deferredListener{
-		listen: listen, placeholder: deferredAddr(address + when), closeCh: make(chan struct{}), reportResult: failed,
-	}
+	l := &deferredListener{listen: listen, placeholder: deferredAddr(address + when), reportResult: failed}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	return l
 }
 
 // Accept waits until the address can be bound, and then for the next connection. Call it from a single goroutine.
@@ -137,10 +138,8 @@ func (l *deferredListener) Accept() (net.Conn, error) {
 		if inner := l.openListener(); inner != nil {
 			return inner.Accept()
 		}
-		select {
-		case <-l.closeCh:
+		if !retry.Sleep(l.ctx, listenRetryInterval) {
 			return nil, net.ErrClosed
-		case <-time.After(listenRetryInterval):
 		}
 	}
 }
@@ -150,10 +149,8 @@ func (l *deferredListener) Accept() (net.Conn, error) {
 func (l *deferredListener) openListener() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	select {
-	case <-l.closeCh:
+	if l.ctx.Err() != nil {
 		return nil
-	default:
 	}
 	if l.listener == nil {
 		inner, err := l.listen()
@@ -166,7 +163,7 @@ func (l *deferredListener) openListener() net.Listener {
 }
 
 func (l *deferredListener) Close() error {
-	l.once.Do(func() { close(l.closeCh) })
+	l.cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.listener == nil {

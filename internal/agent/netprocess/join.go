@@ -97,11 +97,9 @@ const firstEarlyPause = 500 * time.Millisecond
 
 func newJoinSchedule(interval time.Duration, now time.Time) *joinSchedule {
 	a := &joinSchedule{interval: interval, count: 1, nextEarlyPause: firstEarlyPause}
-	a.secondDue = now.Add(a.regularPause())
+	a.secondDue = now.Add(withJitter(interval))
 	return a
 }
-
-func (s *joinSchedule) regularPause() time.Duration { return withJitter(s.interval) }
 
 // withJitter returns a random duration within 25% of interval.
 func withJitter(interval time.Duration) time.Duration { return interval*3/4 + rand.N(interval/2) }
@@ -110,7 +108,7 @@ func withJitter(interval time.Duration) time.Duration { return interval*3/4 + ra
 func (s *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts bool) {
 	if s.count > 1 {
 		s.count++
-		return s.regularPause(), true
+		return withJitter(s.interval), true
 	}
 	pause = s.nextEarlyPause/2 + rand.N(s.nextEarlyPause)
 	s.nextEarlyPause *= 2

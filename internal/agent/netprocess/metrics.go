@@ -130,7 +130,9 @@ func (p *process) collectMetrics() []metrics.Metric {
 			ends[authority.Class] = end
 		}
 	}
-	gossip, rpc := countsToFloats(f.Counters), countsToFloats(p.rpcCounters())
+	gossip, rpc := countsToFloats(f.Counters), countsToFloats(p.rpc.Counters())
+	// The number of open connections is not a counter, because it can decrease.
+	delete(rpc, "connections")
 	dropped := status.DroppedCount + p.runner.droppedQueries.Load() // includes events that never reached a handler's queue
 	handlers := map[string]float64{"runs": float64(status.Runs), "failures": float64(status.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
@@ -168,13 +170,6 @@ func (p *process) collectMetrics() []metrics.Metric {
 		metrics.NewCounters("secgossip_rpc", "On the RPC port:", rpc),
 		metrics.NewCounters("secgossip_handler", "Handlers:", handlers),
 		metrics.NewCounters("secgossip_provider", "Providers:", providers))
-}
-
-// rpcCounters returns the counters of the RPC that only increase.
-func (p *process) rpcCounters() map[string]uint64 {
-	all := p.rpc.Counters()
-	delete(all, "connections")
-	return all
 }
 
 func countsToFloats(counts map[string]uint64) map[string]float64 {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // problemSet holds the problems that this process has detected on its host. The zero value is ready to use.
@@ -141,6 +143,38 @@ func failedRunProblems(handler string, filters []string, failing []link.Failure)
 	}
 	if len(undone) > 0 {
 		all = append(all, problem.HandlerIncomplete.New(handler, strings.Join(undone, ", ")))
+	}
+	return all
+}
+
+// endingClientProblems returns a problem for each client of this keeper that expires soon.
+func endingClientProblems(report *link.Report) (all []problem.Problem) {
+	for _, client := range report.EndingClients {
+		kind := problem.UnusedClientEnds
+		if client.IsStored {
+			kind = problem.StoredClientEnds
+		}
+		found := kind.New(client.Name, time.Unix(client.End, 0).UTC().Format("2006-01-02 15:04 UTC"))
+		if !client.IsUrgent {
+			found.Severity = problem.Advice
+		}
+		all = append(all, found)
+	}
+	return all
+}
+
+// closedInvitationProblems returns advice for each shared invitation that an eviction has closed. The advice
+// ends when this keeper has an open invitation for the same names. It is needed because an eviction at
+// another keeper cannot list this keeper's invitations in its result.
+func (p *process) closedInvitationProblems() (all []problem.Problem) {
+	pending := service.PendingInvitations(p.runner.Invitations(), p.identity.Trust, time.Now())
+	for _, invitation := range pending {
+		isOpen := func(other link.Invitation) bool { return other.Name == invitation.Name && other.ClosedReason == "" }
+		if invitation.Hosts > 0 && !slices.ContainsFunc(pending, isOpen) {
+			id := rpcauth.InvitationName(invitation.Host)
+			all = append(all,
+				problem.InvitationClosed.New(id, invitation.Name, invitation.ClosedReason, invitation.Hosts))
+		}
 	}
 	return all
 }

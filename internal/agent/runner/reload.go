@@ -101,7 +101,7 @@ func (r *Runner) awaitStartup(ctx context.Context) error {
 func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadResult, error) {
 	unchanged := func(label string, err error) (ReloadResult, error) {
 		if label == "settings" {
-			r.refusedSettings.Store(new(error(refusedReload{err, r.inspectSettings().Settings})))
+			r.refusedSettings.Store(&refusedReload{err, r.inspectSettings().Settings})
 		}
 		r.logger.Error(label+" not reloaded: the agent goes on as before", "error", err)
 		return ReloadResult{}, fmt.Errorf("%w: %w", ErrUnchanged, err)

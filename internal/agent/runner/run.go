@@ -97,7 +97,7 @@ func Run(
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 		// The network process initializes while New runs. If the state directory is missing or in use, it starts later.
-		_ = network.startProcess(home.StateDir(settings.StateDir), homedir.Home.Lock)
+		_ = network.startProcess(dir, homedir.Home.Lock)
 	}
 	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
@@ -107,18 +107,19 @@ func Run(
 		return ignoreCanceledStart(err)
 	}
 	r.host, r.rereadSettings, r.manager = host, reread, manager
+	defer func() { err = errors.Join(err, r.Close()) }()
 	if lockErr != nil {
-		return errors.Join(lockErr, r.Close())
+		return lockErr
 	}
 	text, err := encodeNetworkSettings(settings)
 	if err != nil {
-		return errors.Join(err, r.Close())
+		return err
 	}
 	err = network.startProcess(r.stateDir, func(dir homedir.Home) (*os.File, error) {
 		return awaitLock(dir, link.InUseTimeout, logger, signals)
 	})
 	if err != nil {
-		return errors.Join(ignoreCanceledStart(err), r.Close())
+		return ignoreCanceledStart(err)
 	}
 	l := network.link
 	err = l.Send(&link.StartConfig{
@@ -135,11 +136,9 @@ func Run(
 		err = sendEventFilter(l, settings.Handlers)
 	}
 	if err != nil {
-		err = fmt.Errorf("%w: the settings: %w", link.ErrSetup, err)
-	} else {
-		err = r.superviseNetwork(l, gate, signals)
+		return fmt.Errorf("%w: the settings: %w", link.ErrSetup, err)
 	}
-	return errors.Join(err, r.Close())
+	return r.superviseNetwork(l, gate, signals)
 }
 
 // encodeNetworkSettings encodes the settings for the network process. It resolves the local group to a gid,

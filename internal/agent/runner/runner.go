@@ -42,7 +42,7 @@ type Runner struct {
 	currentSettings atomic.Pointer[settings.Settings] // settings after the latest reload
 	rereadSettings  func() (settings.Settings, error) // nil if the settings never change
 	// why the latest reload refused the settings; nil if it accepted them
-	refusedSettings atomic.Pointer[error]
+	refusedSettings atomic.Pointer[refusedReload]
 	reloadMu        sync.Mutex    // held during a reload and an update of the folder
 	reloadCh        chan struct{} // requests a reload that no client waits for
 	deferOnce       sync.Once     // schedules a reload for the end of startup

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,11 +73,9 @@ func (r *Runner) listUnappliedSettings(inUse settings.Settings, onDisk settings.
 	if len(changed)+len(onDisk.MisnamedFiles) == 0 && r.host.InspectSettings != nil {
 		return nil
 	}
-	if err := r.refusedSettings.Load(); err != nil {
-		refusal, ok := errors.AsType[refusedReload](*err)
-		if ok && len(onDisk.Settings.FilesNeedingReload(refusal.onDisk)) == 0 {
-			return describe("the last reload has refused the settings", refusal)
-		}
+	refusal := r.refusedSettings.Load()
+	if refusal != nil && len(onDisk.Settings.FilesNeedingReload(refusal.onDisk)) == 0 {
+		return describe("the last reload has refused the settings", refusal.error)
 	}
 	return changed
 }
