@@ -240,6 +240,12 @@ func (f *Finder) isAlone() bool { return f.members.Count() <= 1 }
 // can form separate groups.
 func (f *Finder) tryToReach(p *guard.Peer) bool {
 	before := f.members.Status(p.Name)
+	if before != StatusAlive && f.hasRecentPacket(p) {
+		// A node behind NAT accepts no connection, and does not dial a member that it lists as alive. So this node
+		// also asks for an alive message by packet.
+		request := []guard.Message{guard.NewAliveRequest(p.Name, f.config.Name)}
+		f.members.transport.SendUntracked(p, guard.EncodePacket(request), nil)
+	}
 	err := f.reach(string(p.Name) + "/" + p.VirtualAddr.String())
 	if err == nil {
 		if before != StatusAlive {

@@ -35,6 +35,7 @@ type finderNode struct {
 	takenEndpoints map[pki.Name]netip.AddrPort
 	answers        map[string]pki.Name // node that answers at each address
 	triedAddresses []string            // the addresses that were tried
+	askedNames     []pki.Name          // receivers of alive requests
 	dialDelay      time.Duration       // duration of each join attempt
 	isRenewing     bool                // whether this node's record changes at each call of ValidPeers
 	changes        uint64              // number of changes of this node's record
@@ -106,6 +107,19 @@ func TestMemberThatLeftIsTriedOnlyIfANewRunSendsPackets(t *testing.T) {
 				t.Errorf("%+v: got %t, want %t", row, got, row.want)
 			}
 		})
+	}
+}
+
+// A member behind NAT accepts no connection, so only a packet can reach it.
+func TestAbsentMemberThatSendsPacketsIsAskedForAnAliveMessage(t *testing.T) {
+	f, c := newTestFinder("", "b", "c", "d")
+	c.setStatus("b", StatusAlive)
+	c.lastPacket["b"], c.lastPacket["d"] = time.Now().Add(time.Hour), time.Now().Add(time.Hour)
+	for _, name := range []pki.Name{"b", "c", "d"} {
+		f.tryToReach(c.Get(name))
+	}
+	if want := []pki.Name{"d"}; !slices.Equal(c.askedNames, want) {
+		t.Errorf("asked %q, want %q", c.askedNames, want)
 	}
 }
 
@@ -328,6 +342,14 @@ func (c *finderNode) Get(name pki.Name) *guard.Peer {
 func (c *finderNode) IdleTime(p *guard.Peer) (time.Duration, bool) {
 	at, ok := c.lastPacket[p.Name]
 	return time.Since(at), ok
+}
+
+func (c *finderNode) SendUntracked(to *guard.Peer, packet []byte, _ [][]byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if bytes.Equal(packet, guard.EncodePacket([]guard.Message{guard.NewAliveRequest(to.Name, "a")})) {
+		c.askedNames = append(c.askedNames, to.Name)
+	}
 }
 
 func (c *finderNode) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
