@@ -9,8 +9,10 @@ import (
 
 const (
 	// reunionTime is the time after the last fault within which members list each other as alive and use one epoch.
-	// It applies in a good network, unless a clock was wrong or weeks have passed.
+	// It applies in a good network, unless a clock was wrong, weeks have passed or a host is starved.
 	reunionTime = 10 * time.Second
+	// starvedTime is how long a host counts as short of processor time after a pause. It then rejoins only every 20 s.
+	starvedTime = time.Minute
 	// valueTime is the time after the last fault within which each host completes each value, or `status` names it.
 	valueTime = 30 * time.Second
 	// recoveryTime is the time after the last fault within which all promises hold.
@@ -48,17 +50,14 @@ func (s *step) recoverCluster() {
 	s.endFaults()
 	s.logf("all steps have ended")
 	s.awaitTemporaryHosts()
-	if s.traits.hasNAT && s.hadTrouble(wiped, s.recoveredAt) {
-		// A restored host may need a sync that only a host behind NAT can open. That host picks its peers at random.
-		s.awaitPromise("members are alive", patience, s.verifyAllMembers)
-	}
 	begun := time.Now()
 	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
 	if s.hasOpenEviction() {
 		s.awaitPromise("evictions succeed", recoveryTime, s.completeEvictions)
 		begun = time.Now()
 	}
-	isQuick := !s.traits.isRough() && !s.hadTrouble(wrongClock|weeksPass, s.recoveredAt)
+	isQuick := !s.traits.isRough() && !s.hadTrouble(wrongClock|weeksPass, s.recoveredAt) &&
+		!s.hadTrouble(paused, begun.Add(-starvedTime))
 	if isQuick {
 		s.awaitReunion()
 	}

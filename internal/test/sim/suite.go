@@ -24,6 +24,7 @@ var stories = map[string]func(*step){
 	"eviction-in-a-run":      (*step).evictClientInRun,
 	"replaced-event":         (*step).replaceEvent,
 
+	"one-public-host":         (*step).restartOnlyPublicHost,
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
 	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
@@ -57,5 +58,5 @@ const (
 
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
 	furtherSeeds = "1-4,6,10,13,20,28,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461,530," +
-		"4050,5013,5070,5094,5371,5423"
+		"4050,5013,5070,5094,5371,5423,6075"
 )
