@@ -122,10 +122,8 @@ func (h Home) FindEndingClients(dir StateDir, tokens []*rpcauth.Token, trust *pk
 	})
 	applyRenewals(tokens, all, reused)
 	var ownID [16]byte
-	if text, err := h.readToken(); err == nil {
-		if own, err := inspectToken(text); err == nil {
-			ownID = own.ID
-		}
+	if _, own, err := h.readToken(); err == nil {
+		ownID = own.ID
 	}
 	var found []EndingClient
 	for _, token := range tokens {

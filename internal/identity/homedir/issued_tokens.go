@@ -51,10 +51,8 @@ func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error
 // TokensByCommands is like IssuedTokens, but omits the tokens that the agent has issued and does not remove duplicates.
 func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	all, err := h.issuedTokens().List(now)
-	if text, unread := h.readToken(); unread == nil {
-		if own, err := inspectToken(text); err == nil && own.NotAfter.After(now) {
-			all = append(all, own)
-		}
+	if _, own, unread := h.readToken(); unread == nil && own.NotAfter.After(now) {
+		all = append(all, own)
 	}
 	return all, err
 }

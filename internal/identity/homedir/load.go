@@ -291,7 +291,7 @@ func (h Home) loadClientWithoutKey(now time.Time) (*Client, error) {
 	if err != nil {
 		return nil, h.explainIdentityError(fileClientCert, err)
 	}
-	token, err := h.readToken()
+	token, _, err := h.readToken()
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +301,8 @@ func (h Home) loadClientWithoutKey(now time.Time) (*Client, error) {
 	}
 	return &Client{
 		home: h, Name: identity.Name, Trust: trust, Certificate: lockedCertificate(certs, nil),
-		Token: token, RPCAddr: rpcAddr, revocations: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
+		Token: rpcauth.TokenText(token), RPCAddr: rpcAddr,
+		revocations: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
 	}, nil
 }
 
@@ -311,23 +312,23 @@ func (h Home) ClientRPCAddr() string {
 	return addr
 }
 
-// readToken reads the client's token and removes whitespace, because mail programs and terminals wrap long
-// lines. This is safe because a token encodes the lengths of its parts, so only a complete token parses.
-func (h Home) readToken() (string, error) {
+// readToken reads the client's token without verifying it. It removes whitespace, because mail programs and terminals
+// wrap long lines. This is safe because a token encodes the lengths of its parts, so only a complete token parses.
+func (h Home) readToken() (raw []byte, claims *rpcauth.Token, err error) {
 	if err := keyring.CheckSecretFile(h.filePath(fileClientToken)); err != nil {
-		return "", h.explainFileError(fileClientToken, err)
+		return nil, nil, h.explainFileError(fileClientToken, err)
 	}
 	text, err := h.readText(fileClientToken)
 	if err != nil {
-		return "", h.explainFileError(fileClientToken, err)
+		return nil, nil, h.explainFileError(fileClientToken, err)
 	}
 	token := strings.Join(strings.Fields(text), "")
-	raw, err := rpcauth.ParseTokenText(token)
+	raw, err = rpcauth.ParseTokenText(token)
 	if err == nil {
-		_, err = rpcauth.InspectToken(raw)
+		claims, err = rpcauth.InspectToken(raw)
 	}
 	if err == nil {
-		return token, nil
+		return raw, claims, nil
 	}
 	control := strings.IndexFunc(token, unicode.IsControl)
 	switch {
@@ -338,7 +339,7 @@ func (h Home) readToken() (string, error) {
 	case strings.Count(token, rpcauth.TokenText(nil)) > 1:
 		err = fmt.Errorf("%w: it holds more than one token: leave one in it", keyring.ErrDamaged)
 	}
-	return "", h.explainIdentityError(fileClientToken, err)
+	return nil, nil, h.explainIdentityError(fileClientToken, err)
 }
 
 // readText reads a text file of the home, converts it to UTF-8, and trims the surrounding whitespace.

@@ -144,7 +144,6 @@ func (h Home) mergeDraftTrust(draft Home, dir StateDir) (*pki.Trust, error) {
 
 // HasAdminClient reports whether the home has an unexpired client with the grant admin.
 func (h Home) HasAdminClient(now time.Time) bool {
-	text, _ := h.readToken() // an empty text does not parse
-	token, err := inspectToken(text)
+	_, token, err := h.readToken()
 	return err == nil && token.NotAfter.After(now) && token.Require(rpcauth.Grant(rpcauth.Admin)) == nil
 }

@@ -98,11 +98,7 @@ func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResul
 
 // hasListedClient reports whether this home has a client that is valid under the trust list.
 func (r *Recovery) hasListedClient() bool {
-	text, err := r.home.readToken()
-	if err != nil {
-		return false
-	}
-	token, err := inspectToken(text)
+	_, token, err := r.home.readToken()
 	return err == nil && token.CheckRevoked(r.trust) == nil && token.NotAfter.After(time.Now())
 }
 

@@ -158,11 +158,7 @@ func RereadClient(c *Client, now time.Time) *Client {
 	if err != nil || !certs[0].NotAfter.After(c.Certificate.Leaf.NotAfter) {
 		return c
 	}
-	text, err := c.home.readToken()
-	if err != nil {
-		return c
-	}
-	token, err := rpcauth.ParseTokenText(text)
+	token, _, err := c.home.readToken()
 	if err != nil {
 		return c
 	}

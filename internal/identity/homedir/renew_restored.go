@@ -171,11 +171,10 @@ func (h Home) renewRestoredClient(restored *RestoreResult, by *pki.Authority, no
 	if !pki.TermOf(certs[0]).Overdue(certs[0].NotAfter, now) {
 		return nil
 	}
-	tokenText, err := h.readToken()
+	token, _, err := h.readToken()
 	if err != nil {
 		return err
 	}
-	token, _ := rpcauth.ParseTokenText(tokenText) // readToken has parsed it
 	// Verify with a separate pki.Trust, so that the client's possibly expired issuer is not added to the
 	// signer's trust.
 	past, err := h.loadTrust()

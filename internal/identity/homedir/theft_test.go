@@ -130,7 +130,9 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	th := newTheft(t, false, keeper)
 	th.store(keeper.DefaultStateDir())
-	order := NarrowTokenOptions{ID: must(inspectToken(must(keeper.readToken()))).IDText(), Grants: []rpcauth.Grant{"members:read"}}
+	_, own, unread := keeper.readToken()
+	mustSucceed(t, unread)
+	order := NarrowTokenOptions{ID: own.IDText(), Grants: []rpcauth.Grant{"members:read"}}
 	if _, err := keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), order, refuseToAsk, now); !errors.Is(err, pki.ErrNotListed) {
 		t.Errorf("narrowing: got %v, want %v", err, pki.ErrNotListed)
 	}
