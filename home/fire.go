@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -71,20 +72,13 @@ func (n *RunningNode) forgetClientLocked() {
 func (n *RunningNode) keepClientRenewed(logger *slog.Logger) {
 	ctx, stop := contextUntilClosed(context.Background(), n.Node)
 	defer stop()
-	tick := time.NewTicker(clientCheckInterval)
-	defer tick.Stop()
-	for {
+	for range pace.TickFromNow(ctx, clientCheckInterval) {
 		if err := n.renewClient(ctx); err != nil && ctx.Err() == nil {
 			logger.Warn("cannot renew the client of this home: the node retries", "error", err)
 		}
 		n.clientMu.Lock()
 		n.forgetClientLocked() // another process may have renewed the client, too
 		n.clientMu.Unlock()
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

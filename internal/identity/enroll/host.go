@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/errno"
@@ -324,12 +325,8 @@ func (e *Enrollee) explainSilence(ctx context.Context, addr netip.AddrPort, err 
 }
 
 func isConnectionClosed(err error) bool {
-	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, errno.ConnReset, errno.BrokenPipe, net.ErrClosed} {
-		if errors.Is(err, end) {
-			return true
-		}
-	}
-	return false
+	ends := []error{io.EOF, io.ErrUnexpectedEOF, errno.ConnReset, errno.BrokenPipe, net.ErrClosed}
+	return slices.ContainsFunc(ends, func(end error) bool { return errors.Is(err, end) })
 }
 
 // clientRefusalError returns the error and the hint for a CannotSign refusal to a host that is already a node and asked

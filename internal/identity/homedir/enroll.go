@@ -83,9 +83,6 @@ func (h Home) CheckInvitation(invitation enroll.Invitation) error {
 func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki.Name, onRetry func(error),
 	complete func(*enroll.Admission, *IssuedIdentity) error,
 ) (got *enroll.Admission, err error) {
-	if onRetry == nil {
-		onRetry = func(error) {}
-	}
 	enrollee := &enroll.Enrollee{
 		Invitation: invitation, Now: time.Now, OnRetry: onRetry,
 		Dial: func(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -102,9 +99,8 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 		}
 		issued := &IssuedIdentity{
 			Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential,
-			PreambleSecret: got.KnockSecret, Token: got.Token,
+			PreambleSecret: got.KnockSecret, Token: got.Token, TrustLists: got.TrustLists,
 		}
-		issued.TrustLists = got.TrustLists
 		return issued, complete(got, issued)
 	})
 	return got, err

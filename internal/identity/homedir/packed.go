@@ -10,12 +10,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
@@ -54,9 +53,8 @@ const (
 )
 
 // packedNamePattern matches the names of identity files. It matches no settings, handlers, state or root key.
-var packedNamePattern = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(bundle\.pem|trust-lists\.pem|(node|client|client/state)/[a-z][a-z0-9.-]{0,63})$`)
-})
+var packedNamePattern = pattern.New(
+	`^(bundle\.pem|trust-lists\.pem|(node|client|client/state)/[a-z][a-z0-9.-]{0,63})$`)
 
 // ErrCutOff is returned if the text of a packed home is truncated.
 var ErrCutOff = fmt.Errorf("the identity in the input is %w: it was cut off", keyring.ErrDamaged)

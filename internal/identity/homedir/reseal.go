@@ -65,12 +65,7 @@ func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, er
 
 // isInNodeFolder reports whether file is directly in node/, even if the path of its folder uses symbolic links.
 func (h Home) isInNodeFolder(file string) bool {
-	if file == "" {
-		return false
-	}
-	folder, err := os.Stat(filepath.Dir(file))
-	node, nodeErr := os.Stat(h.filePath("node"))
-	return err == nil && nodeErr == nil && os.SameFile(folder, node)
+	return file != "" && sameFolder(filepath.Dir(file), h.filePath("node"))
 }
 
 // newLocker returns the locker for the new encryption, and the change to node/unlock.key. That file gets a
