@@ -3,6 +3,7 @@
 package homedir
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 )
@@ -22,3 +23,8 @@ func checkTrusted(string, fs.FileInfo, int) error { return nil }
 
 // checkCanReplace checks nothing on this platform. The write itself reports any error.
 func checkCanReplace(string) error { return nil }
+
+// SetOwners returns errors.ErrUnsupported, because this platform has no numeric user IDs.
+func (StateDir) SetOwners(int, int) error { return errors.ErrUnsupported }
+
+func isMountPoint(string) (bool, error) { return false, nil }

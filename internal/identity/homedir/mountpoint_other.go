@@ -1,5 +1,0 @@
-//go:build !unix
-
-package homedir
-
-func isMountPoint(string) (bool, error) { return false, nil }
