@@ -39,16 +39,15 @@ type enrollmentView struct {
 
 // revokeName asks the agent to revoke a name. Unless the user gave a kind, the agent decides whether the name
 // is a host, a client or both.
-func (e *env) revokeName(
-	ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool,
-) error {
+func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
+	e, req := c.e, c.req
 	order := &secgossipv1.RevokeNameRequest{
-		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: withInvited,
+		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: c.hasInvitees,
 	}
 	switch {
 	case req.GetClient():
 		order.Kind = "client"
-	case host:
+	case c.isHostOnly:
 		order.Kind = "node"
 	}
 	hadRootBan := req.GetVerb() == "unban" && s.hasRootBan(ctx, req.GetName())
@@ -57,7 +56,7 @@ func (e *env) revokeName(
 	}
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		if withInvited {
+		if c.hasInvitees {
 			return problem.OldAgent.Wrap(
 				errors.New("that agent is older than this command, and does not record inviters"),
 				"upgrade secgossip there, or call another keeper with --rpc-addr")
@@ -102,12 +101,11 @@ func (e *env) revokeName(
 	return view.asError()
 }
 
-// revokeSigned sends the agent a host's revocations, which the root key has signed. Unless host is true or the verb
+// revokeSigned sends the agent a host's revocations, which the root key has signed. Unless --host is set or the verb
 // is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that client.
-func (e *env) revokeSigned(
-	ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool,
-) error {
-	if host || req.GetVerb() == "unban" {
+func (c *revokeCommand) revokeSigned(ctx context.Context, s *session) error {
+	e, req := c.e, c.req
+	if c.isHostOnly || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)
 	}
 	answer, err := s.Revoke(ctx, req)
@@ -116,7 +114,7 @@ func (e *env) revokeSigned(
 	}
 	view := revokedViewOf(answer)
 	client, err := s.RevokeName(ctx, &secgossipv1.RevokeNameRequest{
-		Verb: req.GetVerb(), Name: req.GetName(), Kind: "client", Reason: req.GetReason(), WithInvited: withInvited,
+		Verb: req.GetVerb(), Name: req.GetName(), Kind: "client", Reason: req.GetReason(), WithInvited: c.hasInvitees,
 	})
 	if err == nil {
 		done := revokedViewOf(client.GetDone())
@@ -159,7 +157,8 @@ func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedV
 	if req.GetVerb() == "unban" || !slices.ContainsFunc(view.Revocations, isHost) {
 		return
 	}
-	if m := s.member(ctx, req.GetName()); m.GetKeeper() {
+	isKeeper := func(m *secgossipv1.Member) bool { return m.GetName() == req.GetName() && m.GetKeeper() }
+	if slices.ContainsFunc(s.fetchMembers(ctx), isKeeper) {
 		e.warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {}",
 			safeText(req.GetName()),
 			problem.Here("secgossip evict {1} --root-file FILE --since TIME", safeText(req.GetName())))

@@ -257,3 +257,9 @@ func tagText(tags map[string]string) string {
 	pairs := convertAll(slices.Sorted(maps.Keys(tags)), func(name string) string { return name + "=" + tags[name] })
 	return strings.Join(pairs, ",")
 }
+
+// fetchMembers returns the members, or nil if the call fails.
+func (s *session) fetchMembers(ctx context.Context) []*secgossipv1.Member {
+	answer, _ := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)) // the getter accepts nil
+	return answer.GetMembers()
+}

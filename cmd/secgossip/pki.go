@@ -15,7 +15,10 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-const outUsage = "write the identity to `DIR`, which must be new or empty; - for a pipe into enroll"
+const (
+	outUsage                = "write the identity to `DIR`, which must be new or empty; - for a pipe into enroll"
+	optionalPassphraseUsage = "read the root key's passphrase, if needed, from `FILE`; - for stdin"
+)
 
 func newPKICmd(e *env) *cobra.Command {
 	issue := newGroupCmd("issue", "Issue an identity for a node or a client",
@@ -28,7 +31,8 @@ func newPKICmd(e *env) *cobra.Command {
 }
 
 func newIssueNodeCmd(e *env) *cobra.Command {
-	var out, role, advertise, passphraseFile, rootFile string
+	var out, role, advertise string
+	var root rootFlags
 	var grants []string
 	var life time.Duration
 	var unlock homedir.Unlock
@@ -76,9 +80,8 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			passphrase := e.rootPassphrase(ctx, passphraseFile)
 			issue := func(target homedir.Home) error {
-				return e.withRoot(ctx, home, rootFile, passphrase, func(ask homedir.Passphrase) error {
+				return e.withRoot(ctx, home, root, func(ask homedir.Passphrase) error {
 					return home.IssueNode(ctx, target, order, ask, time.Now())
 				})
 			}
@@ -113,9 +116,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	flags.StringArrayVar(&grants, "grant", nil,
 		"also issue a client with this `GRANT`, for commands on that host; repeatable")
 	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
-	flags.StringVar(&passphraseFile, "passphrase-file", "",
-		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
-	addRootFileFlag(cmd, &rootFile)
+	root.addFlags(cmd, optionalPassphraseUsage)
 	return cmd
 }
 
@@ -128,7 +129,8 @@ func joinFlag(seeds []string) string {
 }
 
 func newIssueClientCmd(e *env) *cobra.Command {
-	var out, passphraseFile, rootFile string
+	var out string
+	var root rootFlags
 	var grants []string
 	var life time.Duration
 	var unlock homedir.Unlock
@@ -163,9 +165,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			former := home.ClientIssueTime(order.StateDir, order.Name, time.Now())
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			passphrase := e.rootPassphrase(ctx, passphraseFile)
 			issue := func(target homedir.Home) error {
-				err := e.withRoot(ctx, home, rootFile, passphrase, func(ask homedir.Passphrase) error {
+				err := e.withRoot(ctx, home, root, func(ask homedir.Passphrase) error {
 					return home.IssueClient(ctx, target, order, ask, time.Now())
 				})
 				if err == nil {
@@ -201,9 +202,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	flags.StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
 	flags.DurationVar(&life, "life", pki.ClientLife,
 		"let the client expire after this `DURATION`; without this flag, it is renewed")
-	flags.StringVar(&passphraseFile, "passphrase-file", "",
-		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
-	addRootFileFlag(cmd, &rootFile)
+	root.addFlags(cmd, optionalPassphraseUsage)
 	return cmd
 }
 

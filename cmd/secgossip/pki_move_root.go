@@ -54,18 +54,20 @@ func newMoveRootCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// addRootFileFlag adds the flag --root-file, whose value is the file argument of withRoot.
-func addRootFileFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVar(file, "root-file", "", "read the root key from the backup `FILE` (default: from the home)")
+// rootFlags holds the values of --root-file and --passphrase-file.
+type rootFlags struct{ file, passphraseFile string }
+
+func (r *rootFlags) addFlags(cmd *cobra.Command, passphraseUsage string) {
+	cmd.Flags().StringVar(&r.file, "root-file", "", "read the root key from the backup `FILE` (default: from the home)")
+	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", passphraseUsage)
 }
 
-// withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If file
-// is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
+// withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If there
+// is no such file or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
 // caller must use untilSignal, so that no signal ends the process before the key is removed.
-func (e *env) withRoot(
-	ctx context.Context, home homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error,
-) error {
-	if file == "" {
+func (e *env) withRoot(ctx context.Context, home homedir.Home, root rootFlags, f func(homedir.Passphrase) error) error {
+	ask := e.rootPassphrase(ctx, root.passphraseFile)
+	if root.file == "" {
 		return f(ask)
 	}
 	release, err := home.LockRoot(ctx)
@@ -77,7 +79,7 @@ func (e *env) withRoot(
 		return f(ask)
 	}
 	defer release()
-	backup, err := os.Open(file)
+	backup, err := os.Open(root.file)
 	if err != nil {
 		return fmt.Errorf("%w: --root-file: %w", errUsage, err)
 	}

@@ -50,7 +50,6 @@ func newNarrowCmd(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&grants, "grant", nil, "keep this `GRANT` in the new token; repeatable")
 	flags.StringVar(&out, "out", "", "write the token to the new `FILE`")
-	flags.StringVar(&passphraseFile, "passphrase-file", "",
-		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", optionalPassphraseUsage)
 	return cmd
 }

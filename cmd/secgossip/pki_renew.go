@@ -11,7 +11,7 @@ import (
 )
 
 func newRenewCmd(e *env) *cobra.Command {
-	var passphraseFile, rootFile string
+	var root rootFlags
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "renew",
@@ -26,11 +26,10 @@ func newRenewCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			var until time.Time
-			if err := e.withRoot(ctx, home, rootFile, e.rootPassphrase(ctx, passphraseFile),
-				func(ask homedir.Passphrase) (err error) {
-					until, err = home.RenewIssuer(dir, unlock, ask, time.Now())
-					return err
-				}); err != nil {
+			if err := e.withRoot(ctx, home, root, func(ask homedir.Passphrase) (err error) {
+				until, err = home.RenewIssuer(dir, unlock, ask, time.Now())
+				return err
+			}); err != nil {
 				return err
 			}
 			e.recordChange("the issuing CA of this keeper was renewed")
@@ -41,8 +40,6 @@ func newRenewCmd(e *env) *cobra.Command {
 		}),
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "",
-		"read the root key's passphrase from `FILE`, - for stdin")
-	addRootFileFlag(cmd, &rootFile)
+	root.addFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
 	return cmd
 }

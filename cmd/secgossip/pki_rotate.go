@@ -26,10 +26,9 @@ import (
 // rootRotation holds the flags and the state of one `pki rotate` command.
 type rootRotation struct {
 	e                                *env
-	rootFile                         string
-	passphraseFile                   string
+	root                             rootFlags
 	newPassphrase                    newPassphraseFlags
-	root                             homedir.Passphrase // passphrase of the old root key
+	oldPassphrase                    homedir.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
 	// nodes in the agent's state files, even if not seen since its start
@@ -61,24 +60,20 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			if err := r.checkPassphraseFlags(home); err != nil {
 				return err
 			}
-			file := r.rootFile
 			if r.isStatusOnly {
-				file = ""
+				r.root.file = ""
 			}
-			err = e.withRoot(ctx, home, file, e.rootPassphrase(ctx, r.passphraseFile),
-				func(ask homedir.Passphrase) error {
-					r.root = ask
-					return r.rotateRootKey(ctx, s)
-				})
+			err = e.withRoot(ctx, home, r.root, func(ask homedir.Passphrase) error {
+				r.oldPassphrase = ask
+				return r.rotateRootKey(ctx, s)
+			})
 			if err != nil && ctx.Err() != nil {
 				return fmt.Errorf("interrupted; %s", r.stageText)
 			}
 			return s.explainCallError(err)
 		},
 	}
-	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "",
-		"read the old root key's passphrase from `FILE`, - for stdin")
-	addRootFileFlag(cmd, &r.rootFile)
+	r.root.addFlags(cmd, "read the old root key's passphrase from `FILE`, - for stdin")
 	r.newPassphrase.addFlags(cmd.Flags(), "new-passphrase-file", "read the new root key's passphrase from `FILE`")
 	e.addLongTimeout(cmd)
 	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show the progress of each member")
@@ -92,11 +87,11 @@ func newRotateRootCmd(e *env) *cobra.Command {
 // checkPassphraseFlags returns a usage error if --create-passphrase-file is invalid or names the old passphrase, which
 // may have leaked.
 func (r *rootRotation) checkPassphraseFlags(home homedir.Home) error {
-	old, oldErr := os.Stat(r.passphraseFile)
+	old, oldErr := os.Stat(r.root.passphraseFile)
 	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
 	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
 		return problem.New(
-			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.passphraseFile),
+			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.root.passphraseFile),
 			"name a new file")
 	}
 	return r.newPassphrase.checkFlags(home)
@@ -147,7 +142,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 		return r.printRotation(trust, members, nil)
 	}
 	order := homedir.ReplaceRootOptions{
-		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
+		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.oldPassphrase,
 		NewRoot: func() ([]byte, error) {
 			if home.HasNextRoot() || home.IsRootReplacementComplete(trust) && !r.isRepeat {
 				return r.e.passphrase(ctx, r.newPassphrase.path(), "Passphrase of the new root key: ")

@@ -17,15 +17,14 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 )
 
 // theftCommand holds the state of `evict --since` or `evict --stay`. These commands sign a trust list, which
 // names the hosts that stay trusted after a keeper was stolen.
 type theftCommand struct {
-	e         *env
-	req       *secgossipv1.RevokeRequest
-	root      rootFlags
+	*revokeCommand
 	sinceFlag string
 	keptNodes []string
 	leftOut   []string
@@ -164,9 +163,7 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 func (c *theftCommand) sendTrustList(
 	ctx context.Context, req *secgossipv1.TakeTrustListRequest,
 ) (*secgossipv1.TakeTrustListResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.e.timeout)
-	defer cancel()
-	answer, err := c.agent.TakeTrustList(ctx, req)
+	answer, err := rpc.CallWithTimeout(ctx, c.e.timeout, c.agent.TakeTrustList, req)
 	return answer, c.agent.explainCallError(err)
 }
 
@@ -185,11 +182,10 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *homedir.Recovery
 		},
 	}
 	var done homedir.RecoveryResult
-	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile),
-		func(ask homedir.Passphrase) (err error) {
-			done, err = plan.Sign(order, ask)
-			return err
-		})
+	err := c.e.withRoot(ctx, c.home, c.root, func(ask homedir.Passphrase) (err error) {
+		done, err = plan.Sign(order, ask)
+		return err
+	})
 	if c.e.change == "" {
 		return err
 	}
