@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // session is the connection of a command to its agent.
@@ -308,4 +310,20 @@ func rootCause(err error) error {
 // alert.
 func isRefusedHandshake(err error) bool {
 	return strings.Contains(err.Error(), "remote error: tls:")
+}
+
+// isGranted reports whether the session has a client whose token has the admin grant or a grant for one of
+// the verbs. Callers use it to avoid calls that the agent would refuse and audit.
+func (s *session) isGranted(verbs ...rpcauth.Verb) bool {
+	if s.operator == nil {
+		return false
+	}
+	raw, err := rpcauth.ParseTokenText(s.operator.Token)
+	if err != nil {
+		return false
+	}
+	token, err := rpcauth.InspectToken(raw)
+	return err == nil && slices.ContainsFunc(token.Grants, func(g rpcauth.Grant) bool {
+		return g == rpcauth.Grant(rpcauth.Admin) || slices.Contains(verbs, g.Verb())
+	})
 }

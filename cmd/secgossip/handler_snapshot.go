@@ -7,6 +7,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/snapshot"
 )
@@ -28,26 +29,20 @@ var errHandlerHasNoClient = problem.New(
 
 // callAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the
 // responses come from the agent's snapshot.
-func (e *env) callAgentOrSnapshot(
-	ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error,
-) error {
-	if !e.isHandlerWithoutClient() {
-		read := func(ctx context.Context, s *session) error { return f(ctx, s) }
-		if socket := e.ownSocket(); socket != "" {
-			return e.callWith(ctx, func() (*session, error) { return e.connectToHost(socket), nil }, read)
-		}
-		return e.callWithSocket(ctx, read)
+func (e *env) callAgentOrSnapshot(ctx context.Context, f func(ctx context.Context, s *session) error) error {
+	if e.isHandlerWithoutClient() {
+		return e.callWith(ctx, openSnapshot, f)
 	}
-	s, err := readSnapshot()
-	if err != nil {
-		return err
+	if socket := e.ownSocket(); socket != "" {
+		return e.callWith(ctx, func() (*session, error) { return e.connectToHost(socket), nil }, f)
 	}
-	return f(ctx, s)
+	return e.callWithSocket(ctx, f)
 }
 
-func readSnapshot() (snapshotClient, error) {
-	s, err := snapshot.Read(os.Getenv(snapshotVariable))
-	return snapshotClient{snapshot: s}, err
+// openSnapshot returns a session that answers from the snapshot of a handler.
+func openSnapshot() (*session, error) {
+	read, err := snapshot.Read(os.Getenv(snapshotVariable))
+	return &session{Client: &client.Client{AgentServiceClient: snapshotClient{snapshot: read}}}, err
 }
 
 // snapshotClient is an RPC client that answers ListMembers and GetInfo from a snapshot. It implements no

@@ -49,6 +49,17 @@ func (s *session) useHostSocket(hostSocket func() string) {
 	s.AgentServiceClient = socketRoutingClient{s.host, clientCalls{s.AgentServiceClient}}
 }
 
+// connectWithGrant is like connectWithSocket. If the client calls the local agent and has no grant for any of the
+// verbs, the session uses only the host socket.
+func (e *env) connectWithGrant(verbs ...rpcauth.Verb) (*session, error) {
+	s, err := e.connectWithSocket()
+	if err != nil || s.host == nil || s.isGranted(verbs...) {
+		return s, err
+	}
+	s.Close()
+	return e.connectToHost(e.hostSocket()), nil
+}
+
 // isUnknownProcedure reports whether err means that the agent is too old for a procedure of socketCalls. On its
 // socket, an agent answers an unknown procedure with "permission denied".
 func (s *session) isUnknownProcedure(err error) bool {

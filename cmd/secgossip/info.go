@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
 func newInfoCmd(e *env) *cobra.Command {
@@ -20,25 +19,24 @@ func newInfoCmd(e *env) *cobra.Command {
 		Example: "  secgossip info --json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callAgentOrSnapshot(cmd.Context(),
-				func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
-					answer, err := agent.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
-					if err != nil {
-						return err
-					}
-					sections := make(map[string]map[string]string)
-					for name, section := range answer.GetSections() {
-						sections[name] = orEmpty(section.GetValues())
-					}
-					return e.printResult(sections, func(w io.Writer) {
-						for _, name := range slices.Sorted(maps.Keys(sections)) {
-							fmt.Fprintf(w, "%s:\n", safeText(name))
-							for _, key := range slices.Sorted(maps.Keys(sections[name])) {
-								fmt.Fprintf(w, "\t%s = %s\n", safeText(key), safeText(sections[name][key]))
-							}
+			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session) error {
+				answer, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
+				if err != nil {
+					return err
+				}
+				sections := make(map[string]map[string]string)
+				for name, section := range answer.GetSections() {
+					sections[name] = orEmpty(section.GetValues())
+				}
+				return e.printResult(sections, func(w io.Writer) {
+					for _, name := range slices.Sorted(maps.Keys(sections)) {
+						fmt.Fprintf(w, "%s:\n", safeText(name))
+						for _, key := range slices.Sorted(maps.Keys(sections[name])) {
+							fmt.Fprintf(w, "\t%s = %s\n", safeText(key), safeText(sections[name][key]))
 						}
-					})
+					}
 				})
+			})
 		},
 	}
 }

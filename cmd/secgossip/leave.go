@@ -43,12 +43,7 @@ func (e *env) connectToLeave() (*session, error) {
 	if os.Getenv(serfAddrVariable) != "" {
 		return e.connect() // the variable may name another agent
 	}
-	s, err := e.connectWithSocket()
-	if err != nil || s.host == nil || s.isGranted(rpcauth.NodeLeave) {
-		return s, err
-	}
-	s.Close()
-	return e.connectToHost(e.hostSocket()), nil
+	return e.connectWithGrant(rpcauth.NodeLeave)
 }
 
 // listMembersIfCutOff returns the failed members if the agent reaches no other member. No host would then

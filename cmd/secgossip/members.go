@@ -16,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -67,28 +66,27 @@ func newMembersCmd(e *env) *cobra.Command {
 						text))
 				}
 			}
-			return e.callAgentOrSnapshot(cmd.Context(),
-				func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
-					answer, err := agent.ListMembers(ctx, filter.request)
-					if err != nil {
-						return err
-					}
-					chosen := slices.DeleteFunc(answer.GetMembers(), func(m *secgossipv1.Member) bool {
-						return !filter.matchesMember(m)
-					})
-					if len(chosen) == 0 && (filter.name != "" || len(filter.tags) > 0) {
-						if all, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
-							e.warnOfFilter(&filter, all.GetMembers())
-						}
-					}
-					if list.line != "" {
-						return e.printList(list, viewsOf(chosen))
-					}
-					return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)},
-						func(w io.Writer) {
-							writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
-						})
+			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session) error {
+				answer, err := s.ListMembers(ctx, filter.request)
+				if err != nil {
+					return err
+				}
+				chosen := slices.DeleteFunc(answer.GetMembers(), func(m *secgossipv1.Member) bool {
+					return !filter.matchesMember(m)
 				})
+				if len(chosen) == 0 && (filter.name != "" || len(filter.tags) > 0) {
+					if all, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
+						e.warnOfFilter(&filter, all.GetMembers())
+					}
+				}
+				if list.line != "" {
+					return e.printList(list, viewsOf(chosen))
+				}
+				return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)},
+					func(w io.Writer) {
+						writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
+					})
+			})
 		},
 	}
 	flags := cmd.Flags()

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -139,9 +140,7 @@ const outcomeTimeout = 3 * time.Second
 // checkMemberVersions calls checkVersions for the current members. If the client may not list members, it
 // returns nil, and only members that support the query will reply.
 func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+	answer, err := rpc.CallWithTimeout(ctx, s.timeout, s.ListMembers, new(secgossipv1.ListMembersRequest))
 	if exitCode(err) == exitForbidden {
 		return nil
 	}

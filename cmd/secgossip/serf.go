@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -48,14 +47,11 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 		Stdout: sanitizeIfTerminal(e.stdout),
 		Stderr: e.stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
-			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads &&
-				e.isHandlerWithoutClient() {
-				handed, err := readSnapshot()
-				return serf.New(&client.Client{AgentServiceClient: handed}), err
-			}
 			e.rpcAddr = addr
 			open := e.connect
-			if slices.Contains([]string{"members", "info", "keys", "rtt"}, args[0]) {
+			if (args[0] == "members" || args[0] == "info") && e.isHandlerWithoutClient() {
+				open = openSnapshot
+			} else if slices.Contains([]string{"members", "info", "keys", "rtt"}, args[0]) {
 				open = e.connectWithSocket
 			}
 			if s, err = open(); err != nil {

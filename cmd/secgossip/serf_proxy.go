@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -69,10 +67,8 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			case err != nil:
 				return err
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+			ctx, stop := e.untilInterrupted(cmd.Context())
 			defer stop()
-			ctx, cancel := e.untilStdoutClosed(ctx)
-			defer cancel()
 			view := proxyView{Listen: listener.Addr().String(), Agent: s.addr, Allow: allow}
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n",

@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -70,10 +68,8 @@ func followStream[T any](
 	ctx context.Context, e *env, open func(context.Context, *session) (receiver[T], error), show func(T) error,
 ) error {
 	return useSession(e.connect, func(s *session) error {
-		ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+		ctx, stop := e.untilInterrupted(ctx)
 		defer stop()
-		ctx, cancel := e.untilStdoutClosed(ctx)
-		defer cancel()
 		reopen := func() (receiver[T], error) { return open(ctx, s) }
 		stream, err := reopen()
 		err = readAll(s, &renewingStream[T]{receiver: stream, reopen: reopen, warn: e.warn}, err, func(batch T) error {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -36,10 +34,8 @@ func newUICmd(e *env) *cobra.Command {
 			case err != nil:
 				return err
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+			ctx, stop := e.untilInterrupted(cmd.Context())
 			defer stop()
-			ctx, cancel := e.untilStdoutClosed(ctx)
-			defer cancel()
 			w, canFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
 			page := &ui.Page{
 				View: func() ui.View { return pageOf(w.latestView(), canFire) },
@@ -60,22 +56,6 @@ func newUICmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
 	return cmd
-}
-
-// isGranted reports whether the session has a client whose token has the admin grant or a grant for verb. Callers
-// use it to avoid calls that the agent would refuse and audit.
-func (s *session) isGranted(verb rpcauth.Verb) bool {
-	if s.operator == nil {
-		return false
-	}
-	raw, err := rpcauth.ParseTokenText(s.operator.Token)
-	if err != nil {
-		return false
-	}
-	token, err := rpcauth.InspectToken(raw)
-	return err == nil && slices.ContainsFunc(token.Grants, func(g rpcauth.Grant) bool {
-		return g == rpcauth.Grant(rpcauth.Admin) || g.Verb() == verb
-	})
 }
 
 // performBrowserAction performs an action that the user requested in the browser.

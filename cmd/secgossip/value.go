@@ -246,7 +246,7 @@ func explainValueError(err error, name string) error {
 
 // warnOfRevokedValues prints the commands that renew the values of evicted clients.
 func (e *env) warnOfRevokedValues(ctx context.Context, s *session) {
-	if !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+	if !s.isGranted(rpcauth.FireEvent, rpcauth.Monitor) {
 		return
 	}
 	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))

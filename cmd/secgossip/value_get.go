@@ -60,12 +60,7 @@ func newGetCmd(e *env) *cobra.Command {
 // connectForValues is like connect, but uses the host socket if the home has no client that may read values. Such a
 // session sees only the progress of this host.
 func (e *env) connectForValues() (*session, error) {
-	s, err := e.connectWithSocket()
-	if err != nil || s.host == nil || s.isGranted(rpcauth.FireEvent) || s.isGranted(rpcauth.Monitor) {
-		return s, err
-	}
-	s.Close()
-	return e.connectToHost(e.hostSocket()), nil
+	return e.connectWithGrant(rpcauth.FireEvent, rpcauth.Monitor)
 }
 
 func (e *env) listValues(ctx context.Context, s *session) error {

@@ -16,7 +16,7 @@ const signAgainWait = 2 * time.Second
 // warnOfStrandedValues finds the values that an evicted keeper has signed, and prints commands to set them
 // again. It first gives another keeper up to the duration wait to sign these values.
 func (e *env) warnOfStrandedValues(ctx context.Context, s *session, wait time.Duration) {
-	if !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+	if !s.isGranted(rpcauth.FireEvent, rpcauth.Monitor) {
 		return
 	}
 	for deadline := time.Now().Add(wait); ; {

@@ -53,7 +53,7 @@ func (w *watcher) pollValues(ctx context.Context) {
 // calls are useless.
 func (w *watcher) askValues(ctx context.Context) bool {
 	s, before := w.session, w.latestView()
-	if s.operator != nil && !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+	if s.operator != nil && !s.isGranted(rpcauth.FireEvent, rpcauth.Monitor) {
 		w.updateView(func(view *clusterView) { view.valuesNote = "values need a client with the grant monitor" })
 		return false // the agent would refuse and audit every attempt
 	}
