@@ -27,7 +27,6 @@ func newAgentCmd(e *env) *cobra.Command {
 		Use:     "agent",
 		Short:   "Run the agent",
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			flags, badTags := e.settingsOfFlags(cmd.Flags())
 			file := settings.NewFiles(home, files)

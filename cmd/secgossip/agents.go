@@ -32,13 +32,13 @@ func newAgentsCmd(e *env) *cobra.Command {
 		Use:     "agents",
 		Short:   "List the agents that this client calls",
 		Example: "  secgossip agents",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE:    e.withAgentList(func(context.Context, *agentList, []string) error { return nil }),
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:     "add [NODE@HOST:PORT]...",
 		Short:   "Add agents, by default all keepers that answer",
 		Example: "  secgossip agents add\n  secgossip agents add web-3@192.0.2.33:7373",
+		Args:    cobra.ArbitraryArgs,
 		RunE:    e.withAgentList(e.addAgents),
 	}, &cobra.Command{
 		Use:     "remove NODE",

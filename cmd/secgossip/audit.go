@@ -34,7 +34,6 @@ func newAuditShowCmd(e *env) *cobra.Command {
 		Use:     "show",
 		Short:   "List the changes and refusals in the audit log",
 		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			if _, err := path.Match(name, ""); err != nil {
 				return fmt.Errorf("%w: --name %q: %w", errUsage, name, err)
@@ -140,7 +139,6 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 		Use:     "verify",
 		Short:   "Check that no record was changed, moved or removed",
 		Example: "  secgossip audit verify",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			view := auditView{Witnesses: []string{}}
 			hashes := make(map[uint64]audit.Hash)

@@ -39,7 +39,6 @@ func newDoctorCmd(e *env) *cobra.Command {
 		Use:     "doctor",
 		Short:   "Find out why a host does not start or does not join",
 		Example: "  secgossip doctor --bundle web-2.json",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			view, err := e.examine(cmd.Context())
 			if err != nil {

@@ -56,7 +56,6 @@ func newHandlersCmd(e *env) *cobra.Command {
 		Use:     "handlers",
 		Short:   "List handlers and their status",
 		Example: "  secgossip handlers",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest))
@@ -179,7 +178,6 @@ func newRunsCmd(e *env) *cobra.Command {
 		Use:     "runs",
 		Short:   "Show the latest runs of handlers",
 		Example: "  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id, err := hex.DecodeString(eventID); err != nil || eventID != "" && len(id) != 16 {
 				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them",
@@ -330,7 +328,6 @@ func newReloadCmd(e *env) *cobra.Command {
 		Use:     "reload",
 		Short:   "Reload the agent's settings and identity",
 		Example: "  secgossip reload",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if service {
 				return e.reloadService(cmd.Context())

@@ -17,7 +17,6 @@ func newInfoCmd(e *env) *cobra.Command {
 		Use:     "info",
 		Short:   "Show agent statistics",
 		Example: "  secgossip info --json",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))

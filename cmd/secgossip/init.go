@@ -23,7 +23,6 @@ func newInitCmd(e *env) *cobra.Command {
 		Use:     "init --cluster NAME --node NAME",
 		Short:   "Create a cluster with this host as its first keeper",
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
 			req := homedir.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
 			if req.Cluster, err = parseName("--cluster", cluster); err != nil {

@@ -38,7 +38,6 @@ func newRotateCmd(e *env) *cobra.Command {
 		Use:     "rotate",
 		Short:   "Replace the gossip key on all nodes",
 		Example: "  secgossip keys rotate --dry-run",
-		Args:    usageArgs(cobra.NoArgs),
 	}, req)
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show which members a rotation would reach")
 	return cmd
@@ -49,7 +48,6 @@ func newKeysInstallCmd(e *env) *cobra.Command {
 		Use:     "install",
 		Short:   "Create a new gossip key and send it to all nodes",
 		Example: "  secgossip keys install",
-		Args:    usageArgs(cobra.NoArgs),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_INSTALL})
 }
 
@@ -197,7 +195,6 @@ func newKeysListCmd(e *env) *cobra.Command {
 		Use:     "list",
 		Short:   "List the agent's epochs, without the secret keys",
 		Example: "  secgossip keys list --json",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
@@ -251,7 +248,6 @@ func newKeysStatusCmd(e *env) *cobra.Command {
 		Use:     "status",
 		Short:   "Show the epoch of each node and the acting keeper",
 		Example: "  secgossip keys status",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))

@@ -17,7 +17,6 @@ func newLeaveCmd(e *env) *cobra.Command {
 		Use:     "leave",
 		Short:   "Remove this host from the cluster permanently",
 		Example: "  secgossip leave",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session) error {
 				unreached := s.listMembersIfCutOff(ctx)

@@ -55,7 +55,6 @@ func newMembersCmd(e *env) *cobra.Command {
 		Short: "List the members of the cluster",
 		Example: `  secgossip members --status alive --tag role=web.*
   secgossip members --tag role=web --line {host}:8080`,
-		Args: usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmp.Or(filter.compileFilter(), list.checkListFlags()); err != nil {
 				return err

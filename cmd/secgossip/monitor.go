@@ -17,7 +17,6 @@ func newMonitorCmd(e *env) *cobra.Command {
 		Use:     "monitor",
 		Short:   "Follow the agent's log",
 		Example: "  secgossip monitor --log-level debug",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			least, err := settings.ParseLevel(level)
 			if err != nil {

@@ -39,7 +39,6 @@ func newPKIListCmd(e *env) *cobra.Command {
 		Use:     "list",
 		Short:   "List nodes, clients and CAs with their expiry",
 		Example: "  secgossip pki list",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			home, dir, err := e.homeWithStateDir()
 			if err != nil {

@@ -17,7 +17,6 @@ func newRenewCmd(e *env) *cobra.Command {
 		Use:     "renew",
 		Short:   "Renew this keeper's issuing CA until the root CA expires",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			unlock, dir, err := keySourceOf(home, unlock)
 			if err != nil {

@@ -44,7 +44,6 @@ func newRotateRootCmd(e *env) *cobra.Command {
 		Use:     "rotate",
 		Short:   "Replace the cluster's root key",
 		Example: "  secgossip pki rotate --passphrase-file root.pass --create-passphrase-file new.pass",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()

@@ -26,7 +26,6 @@ func newReachabilityCmd(e *env) *cobra.Command {
 		Use:     "reachability",
 		Short:   "Check whether every host can be reached",
 		Example: "  secgossip reachability --verbose",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.checkReachability(cmd.Context(), verbose)
 		},

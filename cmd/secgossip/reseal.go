@@ -17,7 +17,6 @@ func newResealCmd(e *env) *cobra.Command {
 		Use:     "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
 		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			if err := passphrase.checkFlags(home); err != nil {
 				return err

@@ -31,7 +31,6 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 		Use:     "serf-proxy",
 		Short:   "Let programs written for Serf call the agent",
 		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// For Serf programs, the variable holds the address of this proxy. The proxy must not use it to
 			// find the agent.

@@ -32,7 +32,6 @@ func newStatusCmd(e *env) *cobra.Command {
 		Use:     "status",
 		Short:   "Show the health of the cluster",
 		Example: "  secgossip status --wait converged --timeout 1m",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reached, err := conditionFor(wait)
 			if err != nil {

@@ -19,7 +19,6 @@ func newTagsCmd(e *env) *cobra.Command {
 		Use:     "tags",
 		Short:   "Change the tags of this node",
 		Example: "  secgossip tags --set role=web --delete canary",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
 				return fmt.Errorf("%w: nothing to change: use --set or --delete", errUsage)

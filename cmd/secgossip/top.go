@@ -19,7 +19,6 @@ func newTopCmd(e *env) *cobra.Command {
 		Use:     "top",
 		Short:   "Watch members, values and events on one screen",
 		Example: "  secgossip top",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
 			w := newWatcher(s)
 			if err := w.askStatus(cmd.Context()); err != nil {

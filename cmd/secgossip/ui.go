@@ -23,7 +23,6 @@ func newUICmd(e *env) *cobra.Command {
 		Use:     "ui",
 		Short:   "Show the cluster in a browser on this host",
 		Example: "  secgossip ui",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
 			listener, err := ui.Listen(listen)
 			switch {

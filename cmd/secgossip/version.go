@@ -37,7 +37,6 @@ func newVersionCmd(e *env) *cobra.Command {
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  secgossip version",
-		Args:    usageArgs(cobra.NoArgs),
 		RunE:    func(*cobra.Command, []string) error { return e.printVersion() },
 	}
 }
