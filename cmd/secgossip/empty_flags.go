@@ -35,20 +35,6 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 	return nil
 }
 
-// parseTagFilter reads a --tag NAME=EXPRESSION that selects hosts. It refuses an empty expression, because
-// `--tag "role=$ROLE"` would select other hosts if the variable is unset.
-func parseTagFilter(text string) (name, expression string, err error) {
-	if name, expression, err = scalar.ParsePair(text); err != nil {
-		return "", "", fmt.Errorf("%w: --tag %w", errUsage, err)
-	}
-	if expression == "" {
-		return "", "", problem.New(fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
-			"check the variable that the value comes from, or write --tag '{}=.*' for any value, or --tag '{}=^$' for "+
-				"no value", safeText(name), safeText(name))
-	}
-	return name, expression, nil
-}
-
 // isEmptyFlag reports whether a string flag is empty, or whether a list flag is empty or has a blank entry.
 func isEmptyFlag(flag *pflag.Flag) bool {
 	if list, ok := flag.Value.(pflag.SliceValue); ok {

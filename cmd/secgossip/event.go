@@ -119,12 +119,18 @@ func newEventCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// tagFilters parses the values of --tag.
+// tagFilters parses the values of --tag, which select hosts. It refuses an empty expression, because
+// `--tag "role=$ROLE"` would select other hosts if the variable is unset.
 func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 	for _, text := range texts {
-		name, expression, err := parseTagFilter(text)
+		name, expression, err := scalar.ParsePair(text)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: --tag %w", errUsage, err)
+		}
+		if expression == "" {
+			return nil, problem.New(fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
+				"check the variable that the value comes from, or write --tag '{}=.*' for any value, or --tag '{}=^$' for "+
+					"no value", safeText(name), safeText(name))
 		}
 		filter, err := rpcauth.ParseTagFilter(name + "=" + expression)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
@@ -103,16 +104,9 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 
 // writeNewFile creates a file with the given text. It returns an error if the file exists.
 func writeNewFile(path, text string, mode fs.FileMode) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	err := disk.WriteNew(path, []byte(text), mode)
 	if errors.Is(err, fs.ErrExist) {
 		return problem.New(fmt.Errorf("%w: %s exists", errUsage, path), "remove it first, or name another")
 	}
-	if err != nil {
-		return err
-	}
-	_, err = file.WriteString(text)
-	if err = errors.Join(err, file.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
-	}
-	return nil
+	return err
 }

@@ -59,24 +59,6 @@ func (a *agentSetup) firstSettings() (settings.InitialConfig, error) {
 	return first, nil
 }
 
-// createWritable creates the folder path for the default user of handlers. It does not change an existing path.
-func createWritable(path string) error {
-	if _, err := os.Lstat(path); err == nil {
-		return nil
-	}
-	args := []string{"-d", path}
-	if os.Geteuid() == 0 {
-		args = append([]string{"-o", settings.DefaultHandlerUser}, args...)
-	}
-	// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
-	if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
-		return problem.New(fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err,
-			strings.TrimSpace(string(out))),
-			"create the folder, or correct handler-writable in config.yaml; then start the agent")
-	}
-	return nil
-}
-
 func advertisedAddresses(flag string) []string {
 	if flag == "" {
 		return nil
@@ -125,10 +107,22 @@ func (a *agentSetup) prepareAndStartService(ctx context.Context) error {
 	return runSystemctl(ctx, "enable", "--now")
 }
 
+// createAllWritable creates the folders of --handler-writable for the default user of handlers. It does not change an
+// existing path.
 func (a *agentSetup) createAllWritable() error {
 	for _, path := range a.writablePaths {
-		if err := createWritable(path); err != nil {
-			return err
+		if _, err := os.Lstat(path); err == nil {
+			continue
+		}
+		args := []string{"-d", path}
+		if os.Geteuid() == 0 {
+			args = append([]string{"-o", settings.DefaultHandlerUser}, args...)
+		}
+		// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
+		if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
+			return problem.New(fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err,
+				strings.TrimSpace(string(out))),
+				"create the folder, or correct handler-writable in config.yaml; then start the agent")
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,10 +28,8 @@ type commandList struct {
 
 // addTo adds the commands to root, whose help then shows this list.
 func (l commandList) addTo(root *cobra.Command) {
-	for _, groups := range [][]commandGroup{l.commonGroups, l.otherGroups} {
-		for _, group := range groups {
-			root.AddCommand(group.commands...)
-		}
+	for _, group := range slices.Concat(l.commonGroups, l.otherGroups) {
+		root.AddCommand(group.commands...)
 	}
 	usual := root.UsageFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {

@@ -340,8 +340,8 @@ func buildWatchedMembers(members []*secgossipv1.Member, self string) []watchedMe
 	}
 	for i, m := range out {
 		out[i].Presence = presenceText(m)
-		if m.Name != self && isLive(m.Status) {
-			out[i].RTT = roundTrip(here, m.coordinate)
+		if m.Name != self && isLive(m.Status) && here != nil && m.coordinate != nil {
+			out[i].RTT = new(here.DistanceTo(m.coordinate).Seconds())
 		}
 	}
 	slices.SortStableFunc(out, func(a, b watchedMember) int {
@@ -354,7 +354,7 @@ func buildWatchedMembers(members []*secgossipv1.Member, self string) []watchedMe
 func presenceText(m watchedMember) string {
 	text := statusText(m.memberView)
 	if since, err := time.Parse(time.RFC3339, m.ChangedAt); err == nil && !isLive(m.Status) {
-		text += " since " + since.Format("2006-01-02 15:04 UTC")
+		text += " since " + formatDate(since)
 	}
 	if m.IsFlapping {
 		text += ", flapping"
@@ -368,11 +368,4 @@ func coordinateOf(c *secgossipv1.Coordinate) *coordinate.Coordinate {
 		return nil
 	}
 	return &coordinate.Coordinate{Vec: c.GetVector(), Height: c.GetHeight(), Error: c.GetError()}
-}
-
-func roundTrip(a, b *coordinate.Coordinate) *float64 {
-	if a == nil || b == nil {
-		return nil
-	}
-	return new(a.DistanceTo(b).Seconds())
 }
