@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -112,16 +111,6 @@ func (e *env) checkHomeAccess(at homedir.Home) error {
 			"run this as root: {}", problem.Here("sudo secgossip doctor"))
 	}
 	return nil
-}
-
-// hasInstalledHomeOnly reports whether the user chose no home, and homedir.InstalledHome exists. The argument is the
-// user's default home, which the caller found missing.
-func (e *env) hasInstalledHomeOnly(at homedir.Home) bool {
-	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == homedir.InstalledHome {
-		return false
-	}
-	_, err := os.Stat(homedir.InstalledHome)
-	return err == nil
 }
 
 // guessFailureCause returns the likely reason why a call to the agent failed with err.

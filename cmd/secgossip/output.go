@@ -97,3 +97,8 @@ func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UT
 func safeLines(s string) string {
 	return strings.Join(convertAll(strings.Split(s, "\n"), safeText), "\n  ")
 }
+
+// warn prints a warning on stderr.
+func (e *env) warn(text string, args ...any) {
+	fmt.Fprintln(e.stderr, "secgossip: "+e.hint(text, args...))
+}

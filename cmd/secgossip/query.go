@@ -187,11 +187,6 @@ func (e *env) askWithWarnings(
 	return missing, s.explainStreamEnd(err)
 }
 
-// warn prints a warning on stderr.
-func (e *env) warn(text string, args ...any) {
-	fmt.Fprintln(e.stderr, "secgossip: "+e.hint(text, args...))
-}
-
 func newRespondCmd(e *env) *cobra.Command {
 	return acceptPayloadArgument(&cobra.Command{
 		Use:     "respond ID [PAYLOAD]",

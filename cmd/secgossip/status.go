@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
@@ -145,32 +144,6 @@ func (s *session) waitUntil(ctx context.Context, end time.Time, reached func(hea
 		if !retry.Sleep(ctx, waitPollInterval) {
 			return view, ctx.Err()
 		}
-	}
-}
-
-// addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during
-// this command. Without the warning, all commands would stop working without notice when the client expires. If the
-// renewal is overdue, addClientExpiryWarning closes s to wait for the renewal.
-func (e *env) addClientExpiryWarning(s *session, v *healthView) {
-	now := time.Now()
-	if s.operator == nil {
-		return
-	}
-	until, overdue := homedir.ClientExpiry(s.operator, now)
-	if !overdue {
-		return
-	}
-	s.Close() // Close waits for a renewal in progress
-	if home, err := e.home(); err == nil {
-		if reloaded, err := home.LoadClient(now); err == nil {
-			until, overdue = homedir.ClientExpiry(reloaded, now)
-			reloaded.Key.Destroy()
-		}
-	}
-	if overdue {
-		warning := doctor.NewFinding("", problem.ClientEnds.New(s.operator.Name, formatDate(until)))
-		warning.Severity = string(problem.ClientEnds.Severity)
-		v.Warnings = append(v.Warnings, warning)
 	}
 }
 

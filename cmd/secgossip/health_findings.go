@@ -1,0 +1,86 @@
+package main
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// This file holds the findings that the command line adds to the problems of an agent, or changes.
+
+// minHostsForSecondKeeper is the smallest cluster that gets the advice to add a keeper. In a smaller cluster, a second
+// keeper would put an issuing key on every host.
+const minHostsForSecondKeeper = 3
+
+// keeperAdvice advises a second keeper if the members have exactly one keeper. A failed host counts, because
+// it may return.
+func keeperAdvice(members []*secgossipv1.Member) []doctor.Finding {
+	var keepers []string
+	hosts := 0
+	for _, m := range members {
+		if m.GetStatus() == "left" || m.GetStatus() == "evicted" {
+			continue
+		}
+		hosts++
+		if m.GetKeeper() {
+			keepers = append(keepers, m.GetName())
+		}
+	}
+	if hosts < minHostsForSecondKeeper || len(keepers) != 1 {
+		return nil
+	}
+	p := problem.OneKeeper.New(keepers[0])
+	advice := doctor.NewFinding("", p)
+	advice.Severity, advice.Kind = string(p.Severity), string(p.Kind)
+	return []doctor.Finding{advice}
+}
+
+// sandboxNotes returns a note for each sandbox layer that some handler lacks.
+func sandboxNotes(info *secgossipv1.GetInfoResponse) (notes []doctor.Finding) {
+	missing := info.GetMissingLayers()
+	if entries := info.GetSections()["sandbox"].GetValues(); len(missing) == 0 { // fallback for an older agent
+		for _, key := range slices.Sorted(maps.Keys(entries)) {
+			if cause, fix, ok := problem.ParseOlderLayer(entries[key]); ok {
+				_, name, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"
+				missing = append(missing, &secgossipv1.Layer{Name: name, Cause: cause, Fix: fix})
+			}
+		}
+	}
+	isNoted := make(map[string]bool)
+	for _, layer := range missing {
+		if !isNoted[layer.GetName()] {
+			isNoted[layer.GetName()] = true
+			note := problem.SandboxReduced.New(layer.GetName(), layer.GetCause())
+			if layer.GetFix() != "" {
+				problem.SetFix(&note, problem.ParseReleasedFix(layer.GetFix()))
+			}
+			notes = append(notes, doctor.NewFinding(doctor.Handlers, note))
+		}
+	}
+	return notes
+}
+
+// nameHostInFixes adapts the problems from the agent of node for a client on another host, such as a laptop. If a fix
+// works only on the agent's host, the fix names that host, and its commands do not get the client's flags.
+func nameHostInFixes(problems []*secgossipv1.Problem, node string) {
+	for _, p := range problems {
+		if len(p.GetNodes()) == 0 && isFixedOnHost(p) {
+			p.Next, p.Commands = "on "+node+": "+p.GetNext(), nil
+		}
+	}
+}
+
+// isFixedOnHost reports whether the fix of p needs the host of the agent that has reported p.
+func isFixedOnHost(p *secgossipv1.Problem) bool {
+	for command, label := range p.GetCommands() {
+		// Commands has only the first word of `keys rotate` and `keys status`.
+		if label == "" && command != "keys" && !slices.Contains(clusterCommands, command) {
+			return true
+		}
+	}
+	return codeOf(p) == problem.RootOnHost.Code // the fix for a backup has no command
+}
