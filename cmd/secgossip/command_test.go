@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"regexp"
@@ -208,3 +209,15 @@ func TestPassphrasesAreReadWhole(t *testing.T) {
 
 // newRootCmd returns the root command with all subcommands.
 func newRootCmd(e *env) *cobra.Command { return newRootCmdWith(e, e.addAllCommands) }
+
+func TestCommandRefusesArgumentsThatItsUsageLacks(t *testing.T) {
+	for path, cmd := range commands() {
+		hasArguments := cmd.Use != cmd.Name() && !strings.HasPrefix(cmd.Use, cmd.Name()+" --")
+		if hasArguments || path == "secgossip keygen" {
+			continue
+		}
+		if err := cmd.ValidateArgs([]string{"surplus"}); !errors.Is(err, errUsage) {
+			t.Errorf("%s surplus: got %v, want a usage error", path, err)
+		}
+	}
+}

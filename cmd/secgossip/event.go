@@ -129,8 +129,8 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 		}
 		if expression == "" {
 			return nil, problem.New(fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
-				"check the variable that the value comes from, or write --tag '{}=.*' for any value, or --tag '{}=^$' for "+
-					"no value", safeText(name), safeText(name))
+				"check the variable that the value comes from, or write --tag '{}=.*' for any value, "+
+					"or --tag '{}=^$' for no value", safeText(name), safeText(name))
 		}
 		filter, err := rpcauth.ParseTagFilter(name + "=" + expression)
 		if err != nil {

@@ -42,7 +42,7 @@ type enrollmentView struct {
 func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
 	e, req := c.e, c.req
 	order := &secgossipv1.RevokeNameRequest{
-		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: c.hasInvitees,
+		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: c.isRecursive,
 	}
 	switch {
 	case req.GetClient():
@@ -56,7 +56,7 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
 	}
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		if c.hasInvitees {
+		if c.isRecursive {
 			return problem.OldAgent.Wrap(
 				errors.New("that agent is older than this command, and does not record inviters"),
 				"upgrade secgossip there, or call another keeper with --rpc-addr")
@@ -114,7 +114,7 @@ func (c *revokeCommand) revokeSigned(ctx context.Context, s *session) error {
 	}
 	view := revokedViewOf(answer)
 	client, err := s.RevokeName(ctx, &secgossipv1.RevokeNameRequest{
-		Verb: req.GetVerb(), Name: req.GetName(), Kind: "client", Reason: req.GetReason(), WithInvited: c.hasInvitees,
+		Verb: req.GetVerb(), Name: req.GetName(), Kind: "client", Reason: req.GetReason(), WithInvited: c.isRecursive,
 	})
 	if err == nil {
 		done := revokedViewOf(client.GetDone())

@@ -62,8 +62,8 @@ func (r *rootFlags) addFlags(cmd *cobra.Command, passphraseUsage string) {
 	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", passphraseUsage)
 }
 
-// withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If there
-// is no such file or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
+// withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If root.file
+// is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
 // caller must use untilSignal, so that no signal ends the process before the key is removed.
 func (e *env) withRoot(ctx context.Context, home homedir.Home, root rootFlags, f func(homedir.Passphrase) error) error {
 	ask := e.rootPassphrase(ctx, root.passphraseFile)
