@@ -3,6 +3,7 @@ package problem
 import (
 	"cmp"
 	"errors"
+	"reflect"
 )
 
 // ErrorLabel is the prefix of a command's error message. Log writers give such a line the level ERROR.
@@ -37,22 +38,32 @@ func FixOf(err error) Fix {
 // SetFix replaces the fix of p.
 func SetFix(p *Problem, fix Fix) { p.fix, p.Next = fix, fix.String() }
 
-// flatten returns err and all errors that it wraps, in the order in which errors.As visits them.
-func flatten(err error) []error {
+// List returns the errors that errors.Join has combined in err. It drops a fix that covers several of them.
+func List(err error) (all []error) {
 	if err == nil {
 		return nil
 	}
-	all := append([]error{err}, flatten(errors.Unwrap(err))...)
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, part := range joined.Unwrap() {
-			all = append(all, flatten(part)...)
-		}
+	if p, ok := err.(*Problem); ok && len(List(p.Err)) > 1 {
+		return List(p.Err)
+	}
+	// The result of fmt.Errorf with several %w has the same method Unwrap, but is a single error.
+	if reflect.TypeOf(err) != reflect.TypeOf(errors.Join(errors.ErrUnsupported)) {
+		return []error{err}
+	}
+	for _, part := range err.(interface{ Unwrap() []error }).Unwrap() {
+		all = append(all, List(part)...)
 	}
 	return all
 }
 
-// InSetting wraps err and records the key of the setting that caused it. The text of err does not change.
-func InSetting(key string, err error) error { return &settingError{err, key} }
+// InSetting wraps err and records the key of the setting that caused it. The text of err must name that key.
+// It returns nil for nil.
+func InSetting(key string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &settingError{err, key}
+}
 
 type settingError struct {
 	error
@@ -61,12 +72,10 @@ type settingError struct {
 
 func (e *settingError) Unwrap() error { return e.error }
 
-// FindSetting returns the key that InSetting has recorded for line, or "". line is one line of err.Error().
-func FindSetting(err error, line string) string {
-	for _, part := range flatten(err) {
-		if marked, ok := part.(*settingError); ok && marked.Error() == line {
-			return marked.key
-		}
+// SettingOf returns the key that InSetting has recorded for err, or "".
+func SettingOf(err error) string {
+	if marked, ok := errors.AsType[*settingError](err); ok {
+		return marked.key
 	}
 	return ""
 }

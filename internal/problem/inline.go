@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,25 +61,17 @@ type inlineError struct {
 
 func (e *inlineError) Unwrap() error { return e.error }
 
-// Split returns the text of err without its inline fix, and that fix. The fix is empty if err has none.
+// Split returns the text of a single error without its inline fix, and that fix. The fix is empty if err has none.
 func Split(err error) (description string, fix InlineFix) {
-	fix = FindFix(err, err.Error())
-	return strings.Replace(err.Error(), fix.Lead+fix.String(), "", 1), fix
-}
-
-// FindFix returns the first inline fix of err that appears in text. text is a substring of err.Error().
-func FindFix(err error, text string) InlineFix {
-	for _, part := range flatten(err) {
-		var fix InlineFix
-		switch part := part.(type) {
-		case *inlineError:
-			fix = part.fix
-		case interface{ FixCommand() string }:
-			fix = InlineFix{fixLead, Here(part.FixCommand())}
-		}
-		if fix.String() != "" && strings.Contains(text, fix.Lead+fix.String()) {
-			return fix
-		}
+	var unsafe interface{ FixCommand() string }
+	if inline, ok := errors.AsType[*inlineError](err); ok {
+		fix = inline.fix
+	} else if errors.As(err, &unsafe) && unsafe.FixCommand() != "" {
+		fix = InlineFix{fixLead, Here(unsafe.FixCommand())}
 	}
-	return InlineFix{}
+	// The errors that wrap the fix have copied its text, and may have added text after it.
+	if before, after, ok := strings.Cut(err.Error(), fix.Lead+fix.String()); ok {
+		return before + after, fix
+	}
+	return err.Error(), InlineFix{}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"testing"
 )
 
@@ -31,11 +32,15 @@ func TestInlineFixIsInTheTextAndApartFromIt(t *testing.T) {
 	}
 }
 
-func TestEachLineOfJoinedErrorsHasItsOwnFix(t *testing.T) {
-	first, second := WithCommand(errors.New("a"), "ls"), WithCommand(errors.New("b"), "id")
-	for line, want := range map[string]string{first.Error(): "`ls`", second.Error(): "`id`", "c": ""} {
-		if got := FindFix(errors.Join(first, second, errors.New("c")), line).Fix.String(); got != want {
-			t.Errorf("%s: got %q, want %q", line, got, want)
-		}
+func TestEachJoinedErrorHasItsOwnFixAndSetting(t *testing.T) {
+	first, second := WithCommand(errors.New("a"), "ls"), InSetting("b", WithCommand(errors.New("b"), "id"))
+	third := fmt.Errorf("%w\n%w", errors.New("c"), errors.New("d"))
+	var got []string
+	for _, err := range List(New(errors.Join(first, errors.Join(second, third)), "for all")) {
+		text, inline := Split(err)
+		got = append(got, text+"|"+inline.Fix.String()+"|"+SettingOf(err))
+	}
+	if want := []string{"a|`ls`|", "b|`id`|b", "c\nd||"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -90,6 +90,9 @@ func CodeOfOlderText(description string) string {
 	return Unknown.Code
 }
 
+// TrimCause removes the cause from the end of a description, where the released field `what` repeats it.
+func TrimCause(description, cause string) string { return strings.TrimSuffix(description, ": "+cause) }
+
 // IsOlderError reports whether text is the error that an agent of an earlier release sends for the problem d.
 func IsOlderError(text string, d *Declaration) bool {
 	phrase := map[*Declaration]string{

@@ -26,6 +26,7 @@ const (
 	LogMemberEvent = "member event"
 	LogUserEvent   = "user event"
 	LogQuery       = "query"
+	LogBanner      = "==> secgossip agent running!\n"
 )
 
 // ErrorText returns the text of err for the user. For an error from the agent, it omits the RPC code but

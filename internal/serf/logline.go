@@ -91,8 +91,8 @@ func CopyLog(to io.Writer, from io.Reader) {
 	lines := bufio.NewReader(from)
 	for {
 		line, err := lines.ReadString('\n')
-		if strings.HasPrefix(line, "==> ") {
-			line = strings.Replace(line, "secgossip agent", "Serf agent", 1)
+		if line == rpc.LogBanner {
+			line = "==> Serf agent running!\n"
 		} else if plain := strings.TrimSuffix(line, "\n"); ConvertLogLine(plain) != plain {
 			line = "    " + ConvertLogLine(plain) + "\n"
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // banner returns the startup message that describes the agent, in the format of Serf.
@@ -19,7 +21,7 @@ func (p *process) banner() string {
 		{"Profile", string(p.node.Profile())},
 		{"Certificate", "until " + p.credential.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
 	}
-	text := "==> secgossip agent running!\n"
+	text := rpc.LogBanner
 	for _, row := range rows {
 		text += fmt.Sprintf("    %15s: %s\n", row[0], row[1])
 	}

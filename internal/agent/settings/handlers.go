@@ -96,10 +96,8 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 		}
 		spec.Settings.Actions[name] = line
 	}
-	if err := spec.Settings.Check(); err != nil {
-		for line := range strings.SplitSeq(err.Error(), "\n") {
-			note(v.locationOf(problem.FindSetting(err, line)), problem.FindFix(err, line).AttachTo(errors.New(line)))
-		}
+	for _, err := range problem.List(spec.Settings.Check()) {
+		note(v.locationOf(problem.SettingOf(err)), err)
 	}
 	return spec
 }

@@ -39,14 +39,16 @@ func (s Settings) AddFileAndLine(err error) error {
 		return nil
 	}
 	places := s.locationsByQuotedValue()
-	lines := strings.Split(err.Error(), "\n")
-	for i, line := range lines {
-		place := s.values.locationOf(problem.FindSetting(err, line))
-		if _, rest, isQuoted := strings.Cut(line, `"`); place.file == "" && isQuoted {
-			quoted, _ := strconv.QuotedPrefix(`"` + rest) // empty if the quote does not end
-			place = places[quoted]
+	var lines []string
+	for _, single := range problem.List(err) {
+		for line := range strings.SplitSeq(single.Error(), "\n") {
+			place := s.values.locationOf(problem.SettingOf(single))
+			if _, rest, isQuoted := strings.Cut(line, `"`); place.file == "" && isQuoted {
+				quoted, _ := strconv.QuotedPrefix(`"` + rest) // empty if the quote does not end
+				place = places[quoted]
+			}
+			lines = append(lines, place.String()+line)
 		}
-		lines[i] = place.String() + line
 	}
 	return &locatedError{err: err, text: strings.Join(lines, "\n")}
 }

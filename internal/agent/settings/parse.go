@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -19,9 +20,10 @@ func validatingParser(check func(string) error) func(string) (string, error) {
 	return func(text string) (string, error) { return text, check(text) }
 }
 
-// withNormalizedInput returns a parser that ignores case and the difference between - and _.
-func withNormalizedInput[T any](parse func(string) (T, error)) func(string) (T, error) {
-	return func(text string) (T, error) { return parse(scalar.NormalizeName(text)) }
+// parseProfile parses the name of a timing profile in any case.
+func parseProfile(text string) (secgossip.Profile, error) {
+	profile, err := secgossip.ParseProfile(scalar.NormalizeName(text))
+	return profile, problem.InSetting("profile", err)
 }
 
 // choiceParser returns a parser that accepts one of two words.

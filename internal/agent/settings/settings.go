@@ -67,7 +67,7 @@ func (s *Settings) keys() []key {
 			""), atRestart, "serve metrics on `ADDRESS:PORT` or unix:PATH, without authentication (default off)"},
 		{"advertise", listField(&s.Advertise, scalar.SplitWords,
 			parseAdvertise), atRestart, "advertise `ADDRESS[:PORT]` to other members; repeatable"},
-		{"profile", singleField(&s.Profile, withNormalizedInput(secgossip.ParseProfile), ""), atRestart, "use the timing profile `NAME`: lan, wan, local or internet (default internet on a public address, else lan)"},
+		{"profile", singleField(&s.Profile, parseProfile, ""), atRestart, "use the timing profile `NAME`: lan, wan, local or internet (default internet on a public address, else lan)"},
 		{"log-level", singleField(&s.LogLevel, ParseLevel,
 			"info"), atReload, "log at this `LEVEL` and above: debug, info, warn or error"},
 		{"log-format", singleField(&s.LogFormat, choiceParser(logs.Text, logs.JSON),

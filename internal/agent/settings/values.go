@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
@@ -89,11 +88,9 @@ func (v Values) Parse() (Settings, error) {
 	s := Settings{values: v}
 	var problems []error
 	noteAt := func(place location, err error) {
-		if err == nil {
-			return
-		}
-		for line := range strings.SplitSeq(err.Error(), "\n") {
-			problems = append(problems, problem.FindFix(err, line).AttachTo(place.newError(line)))
+		for _, single := range problem.List(err) {
+			_, fix := problem.Split(single)
+			problems = append(problems, fix.AttachTo(place.newError(single.Error())))
 		}
 	}
 	note := func(key string, err error) { noteAt(v.locationOf(key), err) }
@@ -119,7 +116,7 @@ func (v Values) Parse() (Settings, error) {
 func (v Values) parseKeys(keys []key, note noteFunc) {
 	for _, k := range keys {
 		k.parse(v.itemsOf(k.name), func(place location, err error) {
-			if err != nil && !strings.HasPrefix(err.Error(), k.name+" ") {
+			if err != nil && problem.SettingOf(err) != k.name {
 				err = fmt.Errorf("%s: %w", k.name, err)
 			}
 			note(place, err)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"slices"
 	"strconv"
@@ -24,28 +25,39 @@ var allowedSearches = map[string][]string{
 	"internal/parse/scalar/time.go":              {" ago"},
 	"rpcauth/caller.go":                          {"Bearer "},
 	"secgossip/internal/members/detector_log.go": {"] memberlist: "},
+	"cmd/secgossip/value.go":                     {"--node", "--tag", "--wait", "shorthand"},
+	"internal/limit/retry/reminder.go":           {"->"},
+	"secgossip/internal/members/join.go":         {"TrimPrefix", "Contains"},
 	"internal/agent/settings/syntax.go": {
 		"yaml: ", "cannot start any token", "mapping values are not allowed", "did not find expected",
 		"while parsing a flow", "while scanning", "while ",
 	},
-	// The sought text is a value from which the message was built, so it follows a new wording.
-	"cmd/secgossip/internal/doctor/explain.go": {"TrimSuffix"},
-	"internal/agent/settings/values.go":        {"HasPrefix"},
-	"internal/problem/inline.go":               {"Replace"},
+	// The output of handlers, and shell syntax.
+	"handler/limits.go":       {"pattern.New"},
+	"handler/notes.go":        {"pattern.New"},
+	"handler/notes_files.go":  {"pattern.New"},
+	"internal/problem/fix.go": {"pattern.New"},
+	// The sought text is the whole text of a wrapped error or a value of the user, so it follows a new wording.
+	"internal/problem/inline.go":               {"Cut"},
 	"internal/rpc/call.go":                     {"Replace"},
 	"internal/agent/settings/locate.go":        {"Contains"},
-	// The name of the program.
-	"internal/serf/logline.go": {"secgossip agent"},
+	"cmd/secgossip/join.go":                    {"Contains"},
+	"cmd/secgossip/internal/doctor/explain.go": {"Contains"},
+	// The pattern finds punctuation, so that a secret in any wording stays on this host.
+	"internal/agent/settings/watch.go": {"FindStringIndex"},
 }
 
 var (
 	// searchPattern matches the functions of packages strings, bytes and regexp that look for a text in another text.
 	searchPattern = regexp.MustCompile(`^(Contains|Cut|CutPrefix|CutSuffix|HasPrefix|HasSuffix|TrimPrefix|TrimSuffix|` +
-		`Index|LastIndex|Replace|ReplaceAll|Split|SplitN|SplitSeq|EqualFold|MatchString|Find\w*String\w*)$`)
+		`Index|LastIndex|Replace|ReplaceAll|Split|SplitN|SplitSeq|EqualFold|MatchString|ReplaceAll\w+|Find\w*String\w*)$`)
 
 	// messagePattern matches the methods and fields that hold a message for a person.
 	messagePattern = regexp.MustCompile(
-		`^(Error|(Get)?(Message|What|Description|Cause|Next|NextStep|Hint|Reason|Detail|Degraded|Problem))$`)
+		`^(Error|(Get)?(Message|What|Description|Cause|Next|NextStep|Step|Hint|Reason|Detail|Degraded|Problem))$`)
+
+	// hintPattern matches the names of parameters that hold a message for a person.
+	hintPattern = regexp.MustCompile(`^(hint|next|fix|mistake|description|what|cause)$`)
 
 	// fixPattern matches a literal that introduces a fix or a command.
 	fixPattern = regexp.MustCompile(`(^|; )fix: |(;|, or) run: `)
@@ -56,16 +68,23 @@ var (
 
 func TestCodeThatReadsSentencesIsFound(t *testing.T) {
 	for expression, want := range map[string]int{
-		`strings.Contains(err.Error(), word)`:           1,
-		`strings.HasPrefix(text, "is alive")`:           1,
-		`pattern.MatchString(p.GetWhat())`:              1,
-		`p.Reason == "is alive"`:                        1,
-		`"it burns; fix: water"`:                        1,
-		`bytes.HasPrefix(line, []byte("error: "))`:      1,
-		`strings.NewReplacer("invite NAME", name)`:      1,
-		`func() { switch text { case "user event": } }`: 1,
-		`strings.Split(err.Error(), "\n")`:              0,
-		`strings.Cut(address, ":")`:                     0,
+		`strings.Contains(err.Error(), word)`:                    1,
+		`strings.HasPrefix(text, "is alive")`:                    1,
+		`pattern.MatchString(p.GetWhat())`:                       1,
+		`p.Reason == "is alive"`:                                 1,
+		`"it burns; fix: water"`:                                 1,
+		`bytes.HasPrefix(line, []byte("error: "))`:               1,
+		`strings.NewReplacer("invite NAME", name)`:               1,
+		`func() { switch text { case "user event": } }`:          1,
+		`regexp.MustCompile("is (alive|dead)")`:                  1,
+		`pattern.New("^no answer from (.*)")`:                    1,
+		`quoted().ReplaceAllString(p.Step(), "$1")`:              1,
+		`strings.Replace(hint, old, new, 1)`:                     1,
+		`func() { text := err.Error(); strings.Cut(text, ":") }`: 1,
+		`func() { text := err.Error(); _ = text }`:               0,
+		`pattern.New("^[a-z]+$")`:                                0,
+		`strings.Split(err.Error(), "\n")`:                       0,
+		`strings.Cut(address, ":")`:                              0,
 	} {
 		code := []byte("package a\nvar _ = " + expression)
 		tree, err := readTree(fstest.MapFS{".gitignore": {}, "a/a.go": {Data: code}})
@@ -114,6 +133,10 @@ func findSearch(node ast.Node) (sought string, ok bool) {
 		if name == "NewReplacer" {
 			return findWords(node.Args, 2)
 		}
+		if callee := types.ExprString(node.Fun); callee == "pattern.New" || callee == "regexp.MustCompile" {
+			_, hasWords := findWords(node.Args, 1)
+			return callee, hasWords
+		}
 		if len(node.Args) == 0 || !searchPattern.MatchString(name) {
 			return "", false
 		}
@@ -148,7 +171,11 @@ func withoutConversion(expression ast.Expr) ast.Expr {
 	return expression
 }
 
+// isMessage reports whether expression is a message, or a variable that was defined as a message.
 func isMessage(expression ast.Expr) bool {
+	if name, ok := expression.(*ast.Ident); ok {
+		return hintPattern.MatchString(name.Name) || isDefinedAsMessage(name)
+	}
 	if call, ok := expression.(*ast.CallExpr); ok {
 		expression = call.Fun
 	}
@@ -163,4 +190,17 @@ func literalOf(node ast.Node) (text string, ok bool) {
 	}
 	text, _ = strconv.Unquote(literal.Value) // the parser has validated the literal
 	return text, true
+}
+
+// isDefinedAsMessage reports whether a statement such as `text := err.Error()` has declared the variable.
+func isDefinedAsMessage(variable *ast.Ident) bool {
+	if variable.Obj == nil {
+		return false
+	}
+	statement, ok := variable.Obj.Decl.(*ast.AssignStmt)
+	if !ok || len(statement.Lhs) != 1 {
+		return false
+	}
+	_, isVariable := statement.Rhs[0].(*ast.Ident)
+	return !isVariable && isMessage(statement.Rhs[0])
 }

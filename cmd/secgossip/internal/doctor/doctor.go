@@ -7,7 +7,6 @@
 package doctor
 
 import (
-	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/problem"
@@ -63,30 +62,4 @@ func FormatHints(format func(problem.Fix) string, lists ...[]Finding) {
 			list[i].NextStep = format(list[i].Fix)
 		}
 	}
-}
-
-// splitErrors returns the individual errors that errors.Join has combined in err.
-func splitErrors(err error) (all []error) {
-	if err == nil {
-		return nil
-	}
-	// Drop a hint that covers several errors, because each error gets a more specific hint.
-	if hinted, ok := err.(*problem.Problem); ok {
-		if parts := splitErrors(hinted.Err); len(parts) > 1 {
-			return parts
-		}
-	}
-	joined, ok := err.(interface{ Unwrap() []error })
-	if !ok {
-		return []error{err}
-	}
-	var texts []string
-	for _, cause := range joined.Unwrap() {
-		texts = append(texts, cause.Error())
-		all = append(all, splitErrors(cause)...)
-	}
-	if err.Error() != strings.Join(texts, "\n") { // created by fmt.Errorf with several %w, so keep it whole
-		return []error{err}
-	}
-	return all
 }

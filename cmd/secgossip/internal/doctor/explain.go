@@ -140,8 +140,7 @@ func (h *host) newHomeHint() problem.Fix {
 	if h.isKeeper {
 		next = problem.Do("on the host with the root key, run {}, and copy {1} to this host as {3}.new. Here, run {}",
 			problem.OnRoot(issueHomeCommand),
-			problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}")),
-		).With(h.nodeName(), h.homeDir, h.quotedHomePath())
+			problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}"))).With(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
 	return problem.Do("copy one whole home here. Or, {}", next)
 }
@@ -205,7 +204,7 @@ func startAgentHint(at homedir.Home) problem.Fix {
 func ClusterFinding(reported Finding) Finding {
 	return Finding{
 		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),
-		Description: strings.TrimSuffix(reported.Description, ": "+reported.Cause), NextStep: reported.NextStep,
+		Description: problem.TrimCause(reported.Description, reported.Cause), NextStep: reported.NextStep,
 		Fix: reported.Fix,
 	}
 }

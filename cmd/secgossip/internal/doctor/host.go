@@ -50,7 +50,7 @@ func CheckHost(ctx context.Context, home homedir.Home, now time.Time) (found, no
 		{Settings, all.Settings}, {Home, all.Home}, {Limits, all.Limits},
 		{Addresses, all.Addresses}, {Handlers, all.Handlers},
 	} {
-		for _, err := range splitErrors(part.err) {
+		for _, err := range problem.List(part.err) {
 			h.findings = append(h.findings, h.explainFinding(part.check, err))
 		}
 	}
