@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 const (
@@ -27,7 +29,7 @@ const (
 
 	// minAllocationForGC is the number of bytes that must be allocated between two forced garbage
 	// collections. An idle runner needs minutes to allocate this much.
-	minAllocationForGC = 384 << 10
+	minAllocationForGC = 512 << 10
 )
 
 // pageRange is a range of virtual addresses.
@@ -72,27 +74,26 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 	return list, lines.Err()
 }
 
-// startTrimming returns unused memory to the kernel after trimAfter, and then every trimEvery until stop is called.
+// startTrimming reduces the memory and the processors that this process holds while it is idle, until stop is called.
 func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	go func() {
-		own := sync.OnceValues(listExecutableMappings)
-		var collected uint64
-		for wait := trimAfter; ; wait = trimEvery {
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
-				return
-			}
-			if all := allocatedBytes(); all-collected > minAllocationForGC {
-				collected = all
-				debug.FreeOSMemory()
-			}
-			program, _ := own()    // after an error, only the heap is trimmed
-			_ = dropPages(program) // a failure only costs memory
-		}
-	}()
+	go adaptProcessors(ctx, readProcessorTime)
+	go trimMemory(ctx)
 	return stop
+}
+
+// trimMemory returns unused memory to the kernel after trimAfter, and then every trimEvery until ctx ends.
+func trimMemory(ctx context.Context) {
+	own := sync.OnceValues(listExecutableMappings)
+	var collected uint64
+	for wait := trimAfter; retry.Sleep(ctx, wait); wait = trimEvery {
+		if all := allocatedBytes(); all-collected > minAllocationForGC {
+			collected = all
+			debug.FreeOSMemory()
+		}
+		program, _ := own()    // after an error, only the heap is trimmed
+		_ = dropPages(program) // a failure only costs memory
+	}
 }
 
 // allocatedBytes returns the total number of heap bytes that this process has allocated.
