@@ -185,18 +185,28 @@ func cmdExits(ts *testscript.TestScript, args []string) {
 // to notice.
 func cmdComesTo(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "comesto CODE ARG...")
+	cmdUntil(ts, append([]string{""}, args...))
+}
+
+// cmdUntil repeats a command until it has the expected output and exit code. Use it for a command that must reach its
+// time limit. That limit is short, so a busy host may miss it too.
+func cmdUntil(ts *testscript.TestScript, args []string) {
+	usage(ts, len(args) > 2, "until RE CODE ARG...")
+	re, err := regexp.Compile("(?ms)" + args[0])
+	ts.Check(err)
+	code, args := args[1], args[2:]
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.After(scriptTimeout)
 	for {
-		got := runForExitCode(ts, args[1:])
-		if got == args[0] {
+		got := runForExitCode(ts, args)
+		if got == code && re.MatchString(ts.ReadFile("stdout")+ts.ReadFile("stderr")) {
 			return
 		}
 		select {
 		case <-tick.C:
 		case <-deadline:
-			ts.Fatalf("exit code %s, want %s", got, args[0])
+			ts.Fatalf("exit code %s and the output above, want %s and a match of %s", got, code, re)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 //	homes NAME...              copies prepared homes; see templates
 //	exits CODE ARG...          runs secgossip and expects the exit code CODE
 //	comesto CODE ARG...        repeats secgossip until its exit code is CODE
+//	until RE CODE ARG...       like comesto, but stdout followed by stderr must also match RE
 //	refuses CODE ARG...        like exits, but expects an error and no changed file
 //	daemon NAME ARG...         starts secgossip, with output in NAME.out and NAME.log
 //	waitfor FILE RE [COUNT]    waits until FILE has COUNT matches (default 1)
@@ -109,6 +110,7 @@ func TestScripts(t *testing.T) {
 			"homes":     onlyPositive(cmdHomes),
 			"exits":     onlyPositive(cmdExits),
 			"comesto":   onlyPositive(cmdComesTo),
+			"until":     onlyPositive(cmdUntil),
 			"refuses":   onlyPositive(cmdRefuses),
 			"daemon":    onlyPositive(cmdDaemon),
 			"waitfor":   onlyPositive(cmdWaitFor),
@@ -194,12 +196,12 @@ func newPublicFolder(t *testing.T) string {
 }
 
 // lastPort is the offset of the last port that freeAddress tried. The ports lie below the ephemeral range, so
-// that no outgoing connection takes a port between the check and its use.
+// that no outgoing connection takes a port between the check and its use. They lie above the ports of package lab.
 var lastPort atomic.Uint32
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	const lowest, count = 12_000, 18_000
+	const lowest, count = 20_000, 10_000
 	lastPort.CompareAndSwap(0, uint32(os.Getpid()*37%count))
 	for range 1000 {
 		address := fmt.Sprintf("127.0.0.1:%d", lowest+lastPort.Add(1)%count)
