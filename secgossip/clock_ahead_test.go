@@ -192,6 +192,7 @@ func TestRotationFromWhenClocksWereAheadIsCompleted(t *testing.T) {
 // A node is banned while all clocks are ahead. New members must enforce the ban, and an unban must still
 // work.
 func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, x := c.host("a"), c.host("b"), c.host("x")
 		ahead := shareSkewedClock(a, x)

@@ -14,6 +14,7 @@ import (
 // A host resumes in another network, and its clock is 400 days ahead for a minute. By that clock its
 // certificate has expired, so the node cannot sign a record with its new address until later.
 func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, d := c.host("a"), c.host("d")
 		has := addresses(d.addr.Addr().String())

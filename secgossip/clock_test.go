@@ -254,6 +254,7 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 
 // The figures for /metrics must reflect a rotation and a failed member.
 func TestFiguresFollowTheCluster(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()
 		time.Sleep(time.Minute)

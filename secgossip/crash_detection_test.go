@@ -18,6 +18,7 @@ func timeUntilFailed(gone, a, b *host) time.Duration {
 // A host whose agent has crashed refuses connections, which confirms the failure. A silent host may return,
 // so memberlist suspects it for at least 4 seconds.
 func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.net.Block(a.addr.Addr(), d.addr.Addr())
@@ -37,6 +38,7 @@ func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
 // An attacker on the path refuses connections in the name of d and drops its packets, and a member reports d
 // as dead. The other members still reach d, which refutes the report.
 func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(5)
 		a, liar, d := all[1], all[3], all[4]

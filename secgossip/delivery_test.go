@@ -228,6 +228,7 @@ func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
 }
 
 func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, log := c.host("a").start(), c.host("b"), new(logBuffer)
 		b.settings = func(config *Config) { config.Logger = slog.New(slog.NewTextHandler(log, nil)) }

@@ -42,6 +42,7 @@ func (h *host) endpointsOf(of *host) (texts []string) {
 // The addresses of host a change while it runs. All members must learn the new addresses, and none may mark a
 // as failed.
 func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		has := addresses("203.0.113.1")

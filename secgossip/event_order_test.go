@@ -52,6 +52,7 @@ func TestReturningHostKeepsTheOrderOfAllRunsOfTheFiringHost(t *testing.T) {
 
 // Each outage is too short for a failure, so no stream repairs the loss before the new event arrives.
 func TestNewEventWaitsForEventsThatWereLostInAnOutage(t *testing.T) {
+	skipIfShort(t)
 	for name, loseEvents := range map[string]func(f *numberedFiring, other, firing *host){
 		"one event of another host":  func(f *numberedFiring, other, _ *host) { f.fire(other) },
 		"two events of another host": func(f *numberedFiring, other, _ *host) { f.fire(other); f.fire(other) },

@@ -137,6 +137,7 @@ func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
 
 // Events from before a node's first start, and events for which it has no handler, do not count as missed.
 func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		b.settings = func(config *Config) { config.Missed = func(e Event) bool { return e.Name != "deploy" } }

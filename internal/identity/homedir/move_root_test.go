@@ -53,6 +53,7 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 
 // MoveRoot must not accept a truncated or corrupted file as a backup.
 func TestRootKeyIsKeptIfTheBackupIsDamaged(t *testing.T) {
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOptions{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	sealed, err := h.Backup(order, time.Now())

@@ -239,6 +239,7 @@ func skipNotification([][]byte) error { return nil }
 // An agent presents a chain from the old root key until it learns of the retirement. If the home retired that
 // key first, its client would reject all agents.
 func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
+	skipIfShort(t)
 	h, told := copyOf(t, homes(t).keeper), false
 	refused := errors.New("interrupted")
 	for _, answer := range []error{refused, nil} {
@@ -285,6 +286,7 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 
 // After a kill at any step of a rotation, bundle.pem and the root key in ca/ match.
 func TestKilledRotationLeavesBundleAndRootKeyConsistent(t *testing.T) {
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	oldKey, err := os.ReadFile(h.filePath(fileRootKey))
 	if err != nil {

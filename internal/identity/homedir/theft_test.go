@@ -104,6 +104,7 @@ func (th *theft) acceptClient(h Home, now time.Time) *rpcauth.Token {
 func newTarget(t *testing.T) Home { return Home(filepath.Join(t.TempDir(), "new")) }
 
 func TestCommandsIssueIdentitiesThatCountUnderTheStoredList(t *testing.T) {
+	skipIfShort(t)
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	th, dir := newTheft(t, false, keeper), StateDir(filepath.Join(t.TempDir(), "state"))
 	th.store(dir)
@@ -127,6 +128,7 @@ func TestCommandsIssueIdentitiesThatCountUnderTheStoredList(t *testing.T) {
 }
 
 func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
+	skipIfShort(t)
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	th := newTheft(t, false, keeper)
 	th.store(keeper.DefaultStateDir())
@@ -148,6 +150,7 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 }
 
 func TestEndedIssuingKeySignsNothing(t *testing.T) {
+	skipIfShort(t)
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	keepFirstIssuerYear(t, keeper)
 	newTheft(t, true, homes(t).node).store(keeper.DefaultStateDir())
@@ -167,6 +170,7 @@ func TestEndedIssuingKeySignsNothing(t *testing.T) {
 }
 
 func TestKeeperOfABackupFromBeforeTheListCountsAfterItLearnsTheList(t *testing.T) {
+	skipIfShort(t)
 	later := time.Now().AddDate(0, 4, 0)
 	restored, _ := restore(t, backupOf(t, homes(t).keeper, BackupOptions{}), later)
 	th := newTheft(t, false, homes(t).keeper)
