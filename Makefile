@@ -108,13 +108,13 @@ WAITING := lab|sandbox|systemd
 # `make check` runs go vet once for everything. A test program links faster without debug information.
 TEST = $(GO) test -timeout 40m -vet=off -ldflags=-w
 
-# Many test programs run at once, so each has one processor and collects garbage less often. Some tests wait, so there
-# is one more program than processors.
+# Many test programs run at once, so each has one processor and collects garbage less often. Many tests wait, so there
+# are two programs for each processor.
 .PHONY: test
 test: export GOMAXPROCS := 1
 test: export GOGC := 400
 test: ## Run the short tests, in 90 seconds
-	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -short $(TESTFLAGS) \
+	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) * 2)) -parallel 4 -short $(TESTFLAGS) \
 		./secgossip $$($(GO) list ./... | grep -vE '/($(REAL))$$')
 	@$(TESTED) | grep -vcE '^$$|/($(REAL))$$'
 
@@ -218,17 +218,32 @@ check: fmt imports tidy ## Run the checks that `make test` leaves out
 # $(call tests,FILES) is a pattern for the tests in these files.
 tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
 
-# Root runs all tests of the packages that create hosts, sandboxes or mounts. Elsewhere, it runs the test files that
-# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has.
-ROOT_PACKAGES := field|lab|sandbox|systemd|handler|disk
-ROOT_FILES = $(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' . | \
-	grep -vE '/($(ROOT_PACKAGES)|manual|packaging)/[^/]*$$')
+# Each package with tests of real agents would link the programs again. These targets link them once.
+agents compat privileged: export LAB_PROGRAMS := $(CURDIR)/bin/lab
+
+.PHONY: lab-programs
+lab-programs:
+	@$(call build,bin/lab)
+
+# Root runs all tests of the packages that create hosts, sandboxes or mounts. The slowest package is the first.
+# Elsewhere, root runs the test files that mention the user. In the scripts, an agent of root gives up privileges that
+# an ordinary user never has.
+ROOT_PACKAGES := ./internal/test/field ./internal/test/lab ./internal/host/systemd ./handler \
+	./handler/internal/sandbox ./internal/host/disk
+ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/manual ./internal/test/packaging), \
+	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
+# The tests of ROOT_PACKAGES mostly wait, so the other tests run meanwhile.
 .PHONY: privileged
-privileged: ## Run the tests that need root
+privileged: lab-programs ## Run the tests that need root
 	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
-	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
+	@$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $(ROOT_PACKAGES) & packages=$$!; \
+	$(MAKE) --no-print-directory privileged-others || failed=yes; \
+	wait $$packages && test -z "$$failed"
+
+.PHONY: privileged-others
+privileged-others:
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 	$(TEST) -run ThreeHostsDeploy $(TESTFLAGS) ./internal/test/manual
@@ -241,6 +256,7 @@ manual: ## The commands of the manual work on hosts with systemd; needs root
 .PHONY: release-check
 release-check: platforms wine reproducible secretmemory races manual installed ## Run the slow checks as root, before a release
 	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
+	bin/sim/simulator -all
 	bin/sim/simulator -new 1000
 	@echo "release-check passed"
 
@@ -317,13 +333,13 @@ clusters: ## The long tests of clusters in virtual time pass
 
 # These tests mostly wait, so more packages than processors run at once.
 .PHONY: agents
-agents: ## Tests of real agents and the other long tests pass
+agents: lab-programs ## Tests of real agents and the other long tests pass
 	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip ./internal/test/releases \
 		$$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') $(WITH_LONG_TESTS)
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat
-compat: ## Clients written for Serf work
+compat: lab-programs ## Clients written for Serf work
 	cd compat && $(GO) test -count 1 $(TESTFLAGS) ./...
 
 # The experiment does not go with the race detector. With it the standard library is

@@ -1,17 +1,14 @@
 package netprocess
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -19,19 +16,14 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
-// newHome creates a home with a new cluster.
+// newHome creates a home. All such homes have the same keys.
 func newHome(t *testing.T) homedir.Home {
 	t.Helper()
-	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
-	if err := at.Init(context.Background(), homedir.InitRequest{
-		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
-	}, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	return at
+	return firstkeeper.Copy(t)
 }
 
 // listenSilently starts a listener that accepts connections and never replies.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
@@ -19,10 +20,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// newHome creates a home with a new cluster.
+// newHome creates a home. All such homes have the same keys.
 func newHome(t *testing.T) homedir.Home {
 	t.Helper()
-	return newHomeCreatedAt(t, time.Now())
+	return firstkeeper.Copy(t)
 }
 
 // newHomeCreatedAt creates a home whose certificates were issued at the time then.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
@@ -86,7 +87,7 @@ func newUnitTest(t *testing.T) unitTest {
 	host, err := network.Add(t.Context(), netip.MustParsePrefix(address1+"/24"), netip.MustParsePrefix(address2+"/24"), netip.MustParsePrefix(address3+"/24"))
 	must(err)
 	m := unitTest{machine.New(t, l.PathOf("machine"), host, l.PathOf("output"))}
-	must(l.Init(t.Context(), "demo", "web-1"))
+	l.Passphrase = firstkeeper.Create(t, "demo", l.PathOf("web-1"))
 	must(l.IssueNode(t.Context(), "web-1", "web-2"))
 	must(l.IssueNode(t.Context(), "web-1", "web-3"))
 	must(os.Rename(l.PathOf("web-2"), m.Path("etc/secgossip")))

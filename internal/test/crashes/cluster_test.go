@@ -15,6 +15,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -52,7 +53,7 @@ func newCluster(t *testing.T, size int) *cluster {
 	for i := range size {
 		name := fmt.Sprintf("web-%d", i+1)
 		if i == 0 {
-			c.must(c.Init(t.Context(), "accepted", name))
+			c.Passphrase = firstkeeper.Create(t, "accepted", c.PathOf(name))
 		} else {
 			c.must(c.IssueNode(t.Context(), c.nodes[0].Name, name))
 		}

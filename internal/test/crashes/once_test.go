@@ -23,6 +23,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -62,7 +63,7 @@ func newAgent(t *testing.T) *agent {
 	t.Helper()
 	l := program.ForTest(t, "once")
 	a := &agent{T: t, Lab: l, node: &lab.Node{Name: node, Flags: []string{"--profile", "local"}}}
-	a.must(l.Init(t.Context(), "once", node))
+	l.Passphrase = firstkeeper.Create(t, "once", l.PathOf(node))
 	account, err := lab.HandlerAccount()
 	a.must(err)
 	settings := "handlers:\n"

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -93,7 +94,7 @@ func newField(t *testing.T, others ...string) *field {
 	t.Cleanup(func() { f.check(f.net.Remove()) })
 	t.Cleanup(func() { f.check(f.stopAgents()) })
 	f.must(f.WriteProgram("tell.sh", fmt.Sprintf(recordScript, f.PathOf("output"))))
-	f.must(f.Init(t.Context(), "field", keeper))
+	f.Passphrase = firstkeeper.Create(t, "field", f.PathOf(keeper))
 	f.must(f.IssueClient(t.Context(), keeper, operator, "admin"))
 	for _, name := range others {
 		f.must(f.IssueNode(t.Context(), keeper, name))

@@ -29,6 +29,10 @@ type Binary struct {
 // buildTime is the build timeout. It allows for a full rebuild on a busy machine.
 const buildTime = 5 * time.Minute
 
+// programsVariable names a folder with the programs of the working tree. The Makefile sets it, so that it links them
+// once for all packages.
+const programsVariable = "LAB_PROGRAMS"
+
 // ErrNoHistory is returned if Binary.Commit is not available, as in a source archive or a shallow clone.
 var ErrNoHistory = errors.New("the history of the repository is not available")
 
@@ -54,7 +58,10 @@ func (b *Binary) build(ctx context.Context) (err error) {
 	}
 	b.path = filepath.Join(b.folder, "secgossip")
 	var build *exec.Cmd
-	if b.Commit == "" {
+	if built := os.Getenv(programsVariable); b.Commit == "" && built != "" {
+		// Other users may have no access to that folder.
+		build = exec.CommandContext(ctx, "cp", built+"/secgossip", built+"/secgossip-shim", b.folder)
+	} else if b.Commit == "" {
 		module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ package lab
 import (
 	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 )
@@ -24,12 +25,13 @@ import (
 //
 // The handler user can access everything except the homes and the logs.
 type Lab struct {
-	Bin      string // absolute path of the program
-	Path     string // path of the folder
-	Handlers Account
+	Bin        string // absolute path of the program
+	Path       string // path of the folder
+	Handlers   Account
+	Passphrase string // passphrase of the root key; set by Init
 
-	passphrase   string  // passphrase of the root key; set by Init
-	startedNodes []*Node // all nodes that were ever started, without duplicates
+	startedNodes []*Node        // all nodes that were ever started, without duplicates
+	reservations []net.Listener // see reservePorts
 }
 
 // New creates the folder of a lab, with purpose in its name. If it fails, it removes the folder.
@@ -52,8 +54,13 @@ func New(bin, purpose string) (l *Lab, err error) {
 	return l, nil
 }
 
-// Remove removes the folder. Stop the agents first.
-func (l *Lab) Remove() error { return os.RemoveAll(l.Path) }
+// Remove removes the folder and releases the ports. Stop the agents first.
+func (l *Lab) Remove() error {
+	for _, reservation := range l.reservations {
+		reservation.Close()
+	}
+	return os.RemoveAll(l.Path)
+}
 
 // PathOf returns the path of name in the lab's folder. For the name of a node or client, this is its home.
 func (l *Lab) PathOf(name string) string { return filepath.Join(l.Path, name) }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 )
 
 // inShell returns a prefix that runs a line of sh(1) and then executes the program.
@@ -18,9 +20,7 @@ func inShell(line string) []string { return []string{"sh", "-c", line + ` && exe
 // newAgent creates a cluster with one node and does not start its agent.
 func newAgent(t *testing.T) (*Lab, *Node) {
 	l, n := secgossip.ForTest(t, "test"), &Node{Name: "web-1"}
-	if err := l.Init(t.Context(), "lab", n.Name); err != nil {
-		t.Fatal(err)
-	}
+	l.Passphrase = firstkeeper.Create(t, "lab", l.PathOf(n.Name))
 	return l, n
 }
 

@@ -42,7 +42,7 @@ func (l *Lab) Start(ctx context.Context, n *Node) error {
 	// Another process may take a chosen port before the agent binds it.
 	const attempts = 5
 	for attempt := 1; ; attempt++ {
-		gossip, rpc, err := freePorts()
+		gossip, rpc, err := l.reservePorts()
 		if err != nil {
 			return err
 		}
@@ -86,13 +86,19 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 
 var errPortTaken = errors.New("another process took the port")
 
-// freePorts returns two loopback addresses with unused TCP ports. The ports are below the kernel's range for outgoing
-// connections, so that no connection takes them while an agent restarts.
-func freePorts() (gossip, rpc string, err error) {
-	const firstPort, pairs, attempts = 10_000, 5_000, 100
+// reservePorts returns two loopback addresses with unused TCP ports. The ports are below the kernel's range for
+// outgoing connections, so that no connection takes them while an agent restarts. The lab itself listens on a third
+// port until Remove, so that no other lab chooses the same group of ports.
+func (l *Lab) reservePorts() (gossip, rpc string, err error) {
+	const firstPort, groups, attempts = 10_000, 3_333, 100
 	for range attempts {
-		port := firstPort + 2*rand.IntN(pairs)
+		port := firstPort + 3*rand.IntN(groups)
 		gossip, rpc = fmt.Sprint("127.0.0.1:", port), fmt.Sprint("127.0.0.1:", port+1)
+		var reservation net.Listener
+		if reservation, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port+2)); err != nil {
+			continue
+		}
+		l.reservations = append(l.reservations, reservation)
 		// If a port is in use for UDP, the agent reports that and Start retries.
 		if err = errors.Join(checkPortFree(gossip), checkPortFree(rpc)); err == nil {
 			break

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -35,7 +36,7 @@ func newHost(t *testing.T) *host {
 		t.Skip("takes long: make full runs it")
 	}
 	h := &host{T: t, Lab: program.ForTest(t, "migration"), node: &lab.Node{Name: "web-1"}}
-	h.must(h.Init(t.Context(), "demo", h.node.Name))
+	h.Passphrase = firstkeeper.Create(t, "demo", h.PathOf(h.node.Name))
 	h.dir, h.outputDir = h.PathOf("handlers"), h.PathOf("output/granted")
 	h.must(errors.Join(os.Mkdir(h.outputDir, 0o755), os.Chown(h.outputDir, h.Handlers.UID, h.Handlers.GID), os.Symlink(h.Bin, h.Program("serf"))))
 	h.text = strings.NewReplacer("DIR", h.dir, "OUT", h.outputDir).Replace

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -17,7 +18,7 @@ import (
 func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.must(c.Init(t.Context(), "releases", "web-1"))
+	c.Passphrase = firstkeeper.Create(t, "releases", c.PathOf("web-1"))
 	keeper := c.add("web-1", "")
 	c.must(c.IssueKeeper(t.Context(), "web-1", "web-2"))
 	otherKeeper := &lab.Node{Name: "web-2", Flags: []string{"--profile", "local", "--retry-join", keeper.Gossip}}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -15,7 +16,7 @@ import (
 // token.
 func TestEvictionOfATokenOfAReleaseAppliesToItsRenewal(t *testing.T) {
 	forReleases(t, []release{third}, func(t *testing.T, c *cluster) {
-		c.must(c.Init(t.Context(), "releases", "web-1"))
+		c.Passphrase = firstkeeper.Create(t, "releases", c.PathOf("web-1"))
 		c.must(c.IssueKeeper(t.Context(), "web-1", "web-2"))
 		c.must(c.IssueNode(t.Context(), "web-1", "web-3"))
 		c.must(c.oldCommands.IssueClient(t.Context(), "web-2", "alice", "members:read"))

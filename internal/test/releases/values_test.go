@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
 func TestAgentWithoutValuesIsNamedAndStillRunsEvents(t *testing.T) {
 	forReleases(t, earlyReleases, func(t *testing.T, c *cluster) {
-		c.must(c.Init(t.Context(), "releases", "web-1"))
+		c.Passphrase = firstkeeper.Create(t, "releases", c.PathOf("web-1"))
 		c.must(c.IssueNode(t.Context(), "web-1", "web-2"))
 		own, older := c.addAgent("web-1", "", true), c.addAgent("web-2", c.oldCommands.Bin, true)
 		c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))

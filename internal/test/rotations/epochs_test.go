@@ -19,6 +19,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -45,7 +46,7 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 		name := fmt.Sprintf("web-%02d", i+1)
 		switch {
 		case i == 0:
-			c.must(l.Init(t.Context(), "epochs", name))
+			l.Passphrase = firstkeeper.Create(t, "epochs", l.PathOf(name))
 		case i < keepers:
 			c.must(l.IssueKeeper(t.Context(), c.nodes[0].Name, name))
 		default:
