@@ -63,7 +63,7 @@ func Main(command Command) int {
 	profile := flag.String("cpuprofile", "", "with -seed: write a profile to this `file`")
 	seeds := flag.String("seeds", "", "search these seeds, as in 1-100 (default: the fixed suite)")
 	fresh := flag.Int("new", 0, "search this `number` of new seeds")
-	hasAll := flag.Bool("all", false, "run the fixed suite with all seeds that have ever failed")
+	hasAll := flag.Bool("all", false, "run all stories, and all seeds that have ever failed")
 	var s search
 	flag.BoolVar(&s.isReplaying, "replay", false, "run each seed twice, and compare the hashes")
 	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU(), "run this `number` of seeds at a time")

@@ -27,11 +27,13 @@ type search struct {
 }
 
 // listScenarios returns a scenario for each seed. Without seeds, it returns the story of base or the fixed suite.
-// If hasAll is true, the suite includes furtherSeeds.
+// If hasAll is true, the suite includes slowStories and furtherSeeds.
 func listScenarios(base scenario, seeds []int, hasAll bool) (all []scenario) {
 	if len(seeds) == 0 && base.story == "" {
 		for _, name := range slices.Sorted(maps.Keys(stories)) {
-			all = append(all, scenario{seed: 1, story: name})
+			if hasAll || !slices.Contains(slowStories, name) {
+				all = append(all, scenario{seed: 1, story: name})
+			}
 		}
 		list := fixedSeeds
 		if hasAll {

@@ -51,12 +51,15 @@ var stories = map[string]func(*step){
 	"deploy-during-boot": (*step).deployDuringBoot,
 }
 
-// Each of these seeds has failed at some time.
+// slowStories lists the stories that the flag -all adds to the fixed suite.
+var slowStories = []string{"many-names", "two-years"}
+
+// Each of these seeds has failed at some time, or was once a part of the suite.
 const (
 	// fixedSeeds lists the seeds of the fixed suite, which has time only for cheap seeds.
-	fixedSeeds = "5,7-9,11,12,19,22,23,39,47,50,57,94,2017,3016,3022,3042,3068,4008,4031,5336"
+	fixedSeeds = "5,8,19,22,47,50,57,94,3016,3022,3042,3068,4031,5336"
 
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
-	furtherSeeds = "1-4,6,10,13,20,28,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461,530," +
-		"4050,5013,5070,5094,5371,5423,6075"
+	furtherSeeds = "1-4,6,7,9-13,20,23,28,39,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461," +
+		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075"
 )
