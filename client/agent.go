@@ -16,6 +16,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -64,12 +65,10 @@ func (p *agentPin) checkCertificate(chain []*x509.Certificate) error {
 		p.chain = chain
 		return nil
 	}
-	return &home.Problem{
-		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q",
-			ErrOtherNode, p.expectedAgent.Addr, got, p.expectedAgent.Node),
-		Next: fmt.Sprintf("to accept %s, run the command once with `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
-			got, got, p.expectedAgent.Addr, p.expectedAgent.Addr),
-	}
+	return problem.New(fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode,
+		p.expectedAgent.Addr, got, p.expectedAgent.Node),
+		"to accept {}, run the command once with `--rpc-addr {}@{}`. If the address leads to several nodes: "+
+			"`--rpc-addr '*@{}'`", got, got, p.expectedAgent.Addr, p.expectedAgent.Addr)
 }
 
 // verifyNode returns the name of the node of the latest handshake. It also returns an error if that node is evicted.

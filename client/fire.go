@@ -13,6 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -183,11 +184,10 @@ func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 		case code != connect.CodeResourceExhausted:
 			return err
 		case try == maxBusyAttempts:
-			return &home.Problem{
-				Err: fmt.Errorf("the agent stayed busy: fired %d times within %v, and it says: %s",
-					try, time.Since(begun).Round(100*time.Millisecond), answer.Message()),
-				Next: "the event counts as not sent; fire fewer at a time, or later. `secgossip info` shows event_queue",
-			}
+			return problem.New(fmt.Errorf("the agent stayed busy: fired %d times within %v, and it says: %s", try,
+				time.Since(begun).Round(100*time.Millisecond), answer.Message()),
+				"the event counts as not sent; fire fewer at a time, or later. {} shows event_queue",
+				problem.Here("secgossip info"))
 		}
 		pause := busyPause << (try - 1)
 		if c.Busy != nil {

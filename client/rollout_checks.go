@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -176,10 +176,9 @@ func (r *rollout) checkHosts(answers valueAnswers) error {
 		case facts.GetLacksEventFilter():
 			return missingFilterError(name, node)
 		case facts == nil && isBusy && host.EventID == "":
-			return &home.Problem{
-				Err:  fmt.Errorf("%s is too old to stop trying the present value, and would undo the rollout", node),
-				Next: fmt.Sprintf("upgrade secgossip there, or first run `secgossip unset %s`", name),
-			}
+			return problem.New(
+				fmt.Errorf("%s is too old to stop trying the present value, and would undo the rollout", node),
+				"upgrade secgossip there, or first run {}", problem.Here("secgossip unset {1}", name))
 		}
 	}
 	return nil
@@ -227,15 +226,11 @@ func valueChangedError(name string) error {
 }
 
 func missingFilterError(name, node string) error {
-	return &home.Problem{
-		Err:  fmt.Errorf("a handler on %s has the filter set:%s without user:%[2]s", node, name),
-		Next: fmt.Sprintf("write `on: [set:%s, user:%[1]s]` there, and reload the agent", name),
-	}
+	return problem.New(fmt.Errorf("a handler on %s has the filter set:%s without user:%[2]s", node, name),
+		"write `on: [set:{}, user:{}]` there, and reload the agent", name, name)
 }
 
 func noHandlerError(name string) error {
-	return &home.Problem{
-		Err:  errors.New("no live host has a handler for this name: nothing was changed"),
-		Next: fmt.Sprintf("write `on: [set:%s, user:%[1]s]` for a handler, and reload the agent", name),
-	}
+	return problem.New(errors.New("no live host has a handler for this name: nothing was changed"),
+		"write `on: [set:{}, user:{}]` for a handler, and reload the agent", name, name)
 }
