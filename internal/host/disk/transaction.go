@@ -144,7 +144,11 @@ func openTransaction(folder string, create int) (*transaction, error) {
 		}
 		if isStillAtPath(list, path) {
 			t := &transaction{folder: folder, list: list}
-			return t, t.read()
+			if err := t.read(); err != nil {
+				list.Close()
+				return nil, err
+			}
+			return t, nil
 		}
 		list.Close() // the previous transaction removed this file while it held the lock
 	}
