@@ -36,11 +36,13 @@ func (u Unlock) Check() error {
 	if u.PassphraseFile != "" && u.IdentityFile != "" {
 		problems = append(problems, fmt.Errorf("%s and %s: name one of them", unlockPassphrase, unlockIdentity))
 	}
-	for name, file := range map[string]string{unlockPassphrase: u.PassphraseFile, unlockIdentity: u.IdentityFile} {
+	refuseStdin := func(name, file string) {
 		if file == "-" {
 			problems = append(problems, fmt.Errorf("%s: an agent reads a file, not its standard input", name))
 		}
 	}
+	refuseStdin(unlockPassphrase, u.PassphraseFile)
+	refuseStdin(unlockIdentity, u.IdentityFile)
 	return errors.Join(problems...)
 }
 

@@ -158,6 +158,15 @@ func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
 	}
 }
 
+func TestUnlockErrorsHaveAFixedOrder(t *testing.T) {
+	for range 100 {
+		text := Unlock{PassphraseFile: "-", IdentityFile: "-"}.Check().Error()
+		if strings.LastIndex(text, unlockPassphrase) > strings.LastIndex(text, unlockIdentity) {
+			t.Fatalf("got %q, want %s before %s", text, unlockPassphrase, unlockIdentity)
+		}
+	}
+}
+
 func TestFailedResealChangesNothing(t *testing.T) {
 	all := unlockMethods(t)
 	for name, test := range map[string]struct {
