@@ -32,7 +32,9 @@ func TestFilterThatMatchesNoMemberIsReported(t *testing.T) {
 		"each fits one": {memberFilter{name: "web-.*", tags: []string{"role = db"}}, ""},
 	} {
 		var said strings.Builder
-		check(t, test.filter.compileFilter())
+		if err := test.filter.compileFilter(); err != nil {
+			t.Fatal(err)
+		}
 		(&env{stderr: &said}).warnOfFilter(&test.filter, members)
 		if !strings.Contains(said.String(), test.want) || test.want == "" && said.Len() > 0 {
 			t.Errorf("%s: got %q, want %q", name, said.String(), test.want)
