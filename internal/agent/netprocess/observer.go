@@ -30,7 +30,6 @@ type observer struct {
 	answerBuiltin func(secgossip.Query) bool
 
 	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
-
 }
 
 // startCoalescing enables the coalescing of member events and user events.
