@@ -93,6 +93,7 @@ type trial struct {
 }
 
 var parts = []part{
+	{"wait", nil}, // has its own tables; see measureWaits
 	{"footprint", []trial{{[]setup{{agents: 3, life: dayLife}}, footprint, 1, true}}},
 	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0, false}}},
 	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 1, true}}},
@@ -118,7 +119,6 @@ var parts = []part{
 	}}},
 	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 1, true}}},
 	{"seal", nil}, // needs no agents; see measureSealing
-	{"wait", nil}, // has its own tables; see measureWaits
 }
 
 func partNames() (names []string) {
@@ -188,7 +188,6 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 	if busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64); err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
 		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
 	}
-	var tables []table
 	var failed error
 	for _, p := range parts {
 		if !slices.Contains(chosen, p.name) {
@@ -201,7 +200,7 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		case "seal":
 			err = measureSealing(ctx, programs[0], programs[1])
 		case "wait":
-			tables, err = measureWaits(ctx, bin)
+			err = measureWaits(ctx, bin)
 		}
 		for _, t := range p.trials {
 			err = errors.Join(err, runTrial(ctx, t, measured))
@@ -216,10 +215,7 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 	}
 	fmt.Printf("%s; load before %s, after %s\n\n", hardware(), before, load())
 	if len(programs) > 1 {
-		tables = append(tables, compareFigures(programs))
-	}
-	for _, t := range tables {
-		t.print(os.Stdout)
+		compareFigures(programs).print(os.Stdout)
 	}
 	return failed
 }

@@ -73,6 +73,7 @@ func measureInTurns(ctx context.Context, t trial, programs []*program) (err erro
 					f.what += storedEventsLabel
 				}
 				s.program.figures = append(s.program.figures, f)
+				fmt.Fprintf(os.Stderr, "    %s: %s: %s\n", s.program.name, f.what, f.text())
 			}
 		}
 	}

@@ -32,14 +32,16 @@ type contender struct {
 	countRuns func() (int, error)
 }
 
-// measureWaits measures the commands that wait for handlers, and returns the tables of the part "wait".
-func measureWaits(ctx context.Context, bin string) ([]table, error) {
-	times, err := compareWithSSH(ctx, bin)
-	if err != nil {
-		return nil, err
+// measureWaits measures the commands that wait for handlers, and prints the tables of the part "wait".
+func measureWaits(ctx context.Context, bin string) error {
+	for _, measure := range []func(context.Context, string) (table, error){compareWithSSH, measureWaitCosts} {
+		result, err := measure(ctx, bin)
+		if err != nil {
+			return err
+		}
+		result.print(os.Stdout)
 	}
-	costs, err := measureWaitCosts(ctx, bin)
-	return []table{times, costs}, err
+	return nil
 }
 
 // startWaitCluster starts agents with the handlers for waits, and waits until they have found each other.
