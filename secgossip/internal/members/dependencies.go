@@ -87,6 +87,7 @@ type Transport interface {
 	// RunInBackground runs f in a goroutine with a context that ends when the transport shuts down.
 	RunInBackground(f func(ctx context.Context)) bool
 
+	Acceptance() transport.Acceptance
 	PeerStatus(*guard.Peer) transport.PeerStatus
 	// IdleTime returns the time since the last packet from a node. It returns false if no packet has arrived.
 	IdleTime(p *guard.Peer) (time.Duration, bool)

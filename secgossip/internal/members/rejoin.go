@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // Finder reconnects a node to its cluster after a restart, a network partition or an outage of other hosts.
@@ -212,6 +213,8 @@ func (f *Finder) absentNodes() []*guard.Peer {
 		status := f.members.Status(p.Name)
 		switch {
 		case p.Name == f.config.Name, status == StatusAlive:
+		case f.mustDialStopped(p):
+			absent = append(absent, p)
 		case status == StatusLeft:
 			if !p.Record.IsLeaving && f.hasRecentPacket(p) {
 				absent = append(absent, p)
@@ -230,6 +233,14 @@ func (f *Finder) absentNodes() []*guard.Peer {
 	shuffle(absent)
 	shuffle(left)
 	return append(absent, left...)
+}
+
+// mustDialStopped reports whether p has stopped and is expected back, but may be unable to dial this node. A node that
+// has never accepted a stream may be behind NAT. Before leave messages, a stop looks like a leave for good.
+func (f *Finder) mustDialStopped(p *guard.Peer) bool {
+	_, state, _ := f.members.presence(p)
+	return state == StateAway && !p.IsTemporary() && p.Record.Version().HasFeature(wire.LeaveMessages) &&
+		f.members.transport.Acceptance().LastStream.IsZero()
 }
 
 // isAlone reports whether no other member is alive.

@@ -40,6 +40,7 @@ type finderNode struct {
 	isRenewing     bool                // whether this node's record changes at each call of ValidPeers
 	changes        uint64              // number of changes of this node's record
 	isLeaving      bool
+	isBehindNAT    bool
 	isStarved      bool // whether this node is short of CPU time
 }
 
@@ -107,6 +108,24 @@ func TestMemberThatLeftIsTriedOnlyIfANewRunSendsPackets(t *testing.T) {
 				t.Errorf("%+v: got %t, want %t", row, got, row.want)
 			}
 		})
+	}
+}
+
+func TestOnlyANodeBehindNATDialsAStoppedMember(t *testing.T) {
+	for _, row := range []struct {
+		isBehindNAT bool
+		minor       uint8
+		want        bool
+	}{{true, wire.Minor, true}, {false, wire.Minor, false}, {true, wire.LeaveMessages.MinMinor - 1, false}} {
+		f, c := newTestFinder("", "b", "d")
+		c.isBehindNAT = row.isBehindNAT
+		c.setStatus("b", StatusAlive)
+		c.setStatus("d", StatusLeft)
+		d := c.Get("d")
+		d.Record.IsLeaving, d.Record.Boot = true, wire.NewBootNonce([8]byte{}, wire.Version{Minor: row.minor})
+		if got := slices.Contains(f.absentNodes(), d); got != row.want {
+			t.Errorf("%+v: got %t, want %t", row, got, row.want)
+		}
 	}
 }
 
@@ -358,5 +377,12 @@ func (c *finderNode) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
 }
 
 func (c *finderNode) PeerStatus(*guard.Peer) transport.PeerStatus { return transport.PeerStatus{} }
+
+func (c *finderNode) Acceptance() transport.Acceptance {
+	if c.isBehindNAT {
+		return transport.Acceptance{}
+	}
+	return transport.Acceptance{LastStream: time.Now()}
+}
 
 func (c *finderNode) IsStarved(time.Time) bool { return c.isStarved }
