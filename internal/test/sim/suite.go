@@ -25,6 +25,7 @@ var stories = map[string]func(*step){
 	"replaced-event":         (*step).replaceEvent,
 
 	"one-public-host":         (*step).restartOnlyPublicHost,
+	"public-host-reboots":     (*step).rebootOnlyPublicHost,
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
 	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
