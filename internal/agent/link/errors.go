@@ -41,9 +41,10 @@ func NewError(err error) *Error {
 		return same
 	}
 	e := &Error{
-		Code: problem.New(err, "").Code, Text: TruncateText(err.Error(), MaxText), Fix: problem.FixOf(err),
-		IsSetup: errors.Is(err, ErrSetup),
+		Code: problem.New(err, "").Code, Text: TruncateText(err.Error(), MaxText), IsSetup: errors.Is(err, ErrSetup),
 	}
+	// A path in the fix may contain invalid UTF-8, which would end the link.
+	e.Fix = problem.FixOf(err).Map(func(text string) string { return TruncateText(text, MaxText) })
 	if !e.isValid() {
 		e.Fix = problem.Do(TruncateText(e.Fix.String(), MaxText))
 	}
@@ -61,5 +62,5 @@ func (e *Error) Unwrap() error {
 func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 
 func (e *Error) isValid() bool {
-	return e == nil || areTextsWithinSize(MaxText, e.Code, e.Text, e.Fix.Labeled())
+	return e == nil || len(e.Fix) <= MaxList && areTextsWithinSize(MaxText, e.Code, e.Text, e.Fix.Labeled())
 }

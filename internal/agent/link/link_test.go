@@ -165,10 +165,10 @@ func TestCallerReceivesTextHintAndCauseOfAnError(t *testing.T) {
 	runner, network := newPair(t)
 	serveInBackground(runner)
 	serveInBackground(network, OnCall(nil, func(context.Context, *Reconfigure) (SettingKeys, error) {
-		return SettingKeys{"tag"}, fmt.Errorf("%w: %w", ErrSetup, &Error{Text: "wrong \xff", Fix: problem.Do("correct it")})
+		return SettingKeys{"tag"}, fmt.Errorf("%w: %w", ErrSetup, &Error{Text: "wrong \xff", Fix: problem.Do("fix \xff")})
 	}))
 	keys, err := Call(t.Context(), runner, time.Minute, new(Reconfigure))
-	if got, ok := err.(*Error); !ok || got.Text != "not started: wrong ?" || got.Fix.String() != "correct it" || !errors.Is(err, ErrSetup) || len(keys) != 1 {
+	if got, ok := err.(*Error); !ok || got.Text != "not started: wrong ?" || got.Fix.String() != "fix ?" || !errors.Is(err, ErrSetup) || len(keys) != 1 {
 		t.Errorf("got %q and %#v, want the result and the whole error", keys, err)
 	}
 }
