@@ -128,7 +128,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 			signals <- s
 		}
 	}()
-	fmt.Fprintln(log, "==> Starting secgossip agent...")
+	fmt.Fprintln(log, "==> Starting Serf agent...")
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
 	err = agent.Run(release(), home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
