@@ -51,7 +51,8 @@ func newAgentCmd(e *env) *cobra.Command {
 				_, ignored := all.WithFolderHandlers(settings.ListFolder(home))
 				for _, file := range ignored {
 					if !file.MayBeIntended {
-						e.warn(safeText(file.String()))
+						fix := e.localizeHint(problem.ParseReleasedFix(safeText(file.Fix)))
+						e.warn(problem.JoinFix(safeText(file.Reason), fix))
 					}
 				}
 				e.warnOfReadOnlyPaths(cmd.Context(), home, all)
