@@ -32,10 +32,10 @@ func (s *service) ListProblems(
 	return out, nil
 }
 
-// newRefusal returns the RPC error for err. If err is a problem, a detail of the error carries its code.
+// newRefusal returns the RPC error for err. If err is a declared problem, a detail of the error carries its code.
 func newRefusal(status connect.Code, err error) error {
 	refusal := connect.NewError(status, err.Error())
-	if found, ok := errors.AsType[*problem.Problem](err); ok {
+	if found, ok := errors.AsType[*problem.Problem](err); ok && found.Code != problem.Failed.Code {
 		detail, _ := connectproto.NewErrorDetail(&secgossipv1.Problem{Code: found.Code}) // WithDetail ignores nil
 		return refusal.WithDetail(detail)
 	}
