@@ -130,6 +130,9 @@ func Locate(folder, name string) string {
 func openTransaction(folder string, create int) (*transaction, error) {
 	path := filepath.Join(folder, ListName)
 	for {
+		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+			return nil, fmt.Errorf("%q is not a regular file", path)
+		}
 		var list *os.File
 		err := retryWhileInUse(func() (err error) {
 			list, err = os.OpenFile(path, os.O_RDWR|create, 0o644) // Windows cannot truncate a file with O_APPEND

@@ -301,3 +301,13 @@ func TestTransactionWithoutFilesChangesNothing(t *testing.T) {
 		t.Errorf("got %q, want %q", got, before)
 	}
 }
+
+func TestTransactionRefusesALinkInPlaceOfItsList(t *testing.T) {
+	folder := newFolder(t)
+	if err := os.Symlink(filepath.Join(t.TempDir(), "elsewhere"), filepath.Join(folder, ListName)); err != nil {
+		t.Skipf("cannot create a link: %v", err)
+	}
+	if err := transact(folder); err == nil {
+		t.Error("got no error, want a refusal of the link")
+	}
+}
