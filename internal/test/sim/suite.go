@@ -26,6 +26,7 @@ var stories = map[string]func(*step){
 
 	"one-public-host":         (*step).restartOnlyPublicHost,
 	"public-host-reboots":     (*step).rebootOnlyPublicHost,
+	"dead-join-address":       (*step).joinWithDeadAddress,
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
 	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
