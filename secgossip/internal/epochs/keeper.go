@@ -175,11 +175,12 @@ func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
 	return primary.Number > 0 && now.Sub(primary.Created) >= age
 }
 
-// isFromFuture reports whether the primary epoch was created while the clocks were ahead. New members reject
-// such an epoch, and it would stay in use for too long. A node that is alone returns false, because its own
-// clock may be behind, as on a host that has just booted.
+// isFromFuture reports whether the primary epoch was created or put into use while the clocks were ahead. Members
+// that have missed such a statement reject it, and the epoch would stay in use for too long. A node that is alone
+// returns false, because its own clock may be behind, as on a host that has just booted.
 func (r *Rotator) isFromFuture(now time.Time) bool {
-	return r.ledger.file.Keyring().Primary().Created.After(now.Add(pki.Tolerance)) && r.config.Clock.View().Clocks > 1
+	primary, limit := r.ledger.parseEpoch(r.ledger.file.Keyring().Primary()), now.Add(pki.Tolerance)
+	return (primary.Created.After(limit) || primary.use.IssuedAt.After(limit)) && r.config.Clock.View().Clocks > 1
 }
 
 // rotateAutomatically runs a rotation that no operator has requested, and logs the result.
