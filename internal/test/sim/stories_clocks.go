@@ -91,3 +91,22 @@ func (s *step) setAfterClocksWereAhead() {
 	}
 	s.recoverCluster()
 }
+
+// finishRotationWithClocksAhead sets all clocks ahead while a rotation waits for a frozen host. That host rejects the
+// statement that puts the epoch into use, so the keeper must rotate again.
+func (s *step) finishRotationWithClocksAhead() {
+	s.foundCluster(plainTraits(3, 1))
+	frozen := s.members[2]
+	s.fault.Go(func() {
+		defer s.beginPeriod(paused, frozen).endPeriod()
+		frozen.Pause(detectionTime)
+	})
+	s.users.Go(s.rotateKeys)
+	time.Sleep(time.Second)
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 30*time.Minute) // too little for a rotation by age
+	time.Sleep(detectionTime - 5*time.Second)
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	s.recoverCluster()
+}

@@ -27,6 +27,7 @@ var stories = map[string]func(*step){
 	"one-public-host":         (*step).restartOnlyPublicHost,
 	"public-host-reboots":     (*step).rebootOnlyPublicHost,
 	"dead-join-address":       (*step).joinWithDeadAddress,
+	"clock-jump-in-rotation":  (*step).finishRotationWithClocksAhead,
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
 	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
@@ -63,5 +64,5 @@ const (
 
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
 	furtherSeeds = "1-4,6,7,9-13,20,23,28,39,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461," +
-		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477"
+		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477,20503"
 )
