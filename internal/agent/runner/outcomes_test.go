@@ -48,6 +48,19 @@ func outcomeNumber(n int) (id outcome.ID) {
 	return id
 }
 
+// A second power cut can restore a trace file that the agent has already counted and removed.
+func TestInterruptedRunCountsOnceAfterTwoPowerCuts(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "outcomes")
+	storedProgress(path).noteDispatched(eventNumber(1), 1)
+	for restart := range 2 {
+		p, _ := restartProgress(t, path)
+		p.noteCutShort(eventNumber(1))
+		if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 1, MissedCount: 1}); got != want {
+			t.Errorf("after restart %d: got %+v, want %+v", restart+1, got, want)
+		}
+	}
+}
+
 func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "outcomes")
 	p := storedProgress(path)

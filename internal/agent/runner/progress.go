@@ -247,11 +247,11 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 
 // noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
 //
-// It ignores an event that already has a result, because a power cut can bring back the trace file of a finished run.
+// It ignores an event that already has a result, because a power cut can bring back the trace file of a counted run.
 // The other handlers of that event are counted by endLostRuns, the next delivery or expireInterrupted.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-		if p.interruptions[id].line.value.Runs > 0 || o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
+		if p.interruptions[id].line.value.Runs > 0 || o.WaitingCount == 0 && o.Runs > 0 {
 			return
 		}
 		o.WaitingCount -= min(o.WaitingCount, p.takeInterrupted(id, 1))
