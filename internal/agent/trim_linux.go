@@ -29,7 +29,7 @@ const (
 
 	// minAllocationForGC is the number of bytes that must be allocated between two forced garbage
 	// collections. An idle runner needs minutes to allocate this much.
-	minAllocationForGC = 512 << 10
+	minAllocationForGC = 256 << 10
 )
 
 // pageRange is a range of virtual addresses.
