@@ -13,7 +13,7 @@ import (
 
 const (
 	// loadInterval is the time between two measurements of a process's load.
-	loadInterval = 5 * time.Second
+	loadInterval = 2 * time.Second
 
 	// maxIdleLoad is the processor time in one loadInterval up to which a process counts as idle.
 	maxIdleLoad = loadInterval / 10
