@@ -324,3 +324,16 @@ func TestStoredEventIsRemovedBeforeItsRun(t *testing.T) {
 		t.Errorf("started %t, %v, want %v", got.Started, got.Err, fs.ErrNotExist)
 	}
 }
+
+// The agent dispatches an event again if it was killed soon after the start of a run.
+func TestRefusedDuplicateCountsAsRepeated(t *testing.T) {
+	spec, d, results := everyEvent(script(t, "true")), newDisk(t), make(chan Result, 1)
+	config := d.config(spec, results)
+	d.starts[(&worker{spec: spec}).runKey(oneEvent)] = true
+	config.Permit = func(Event) error { return errors.New("evicted") }
+	config.OnDrop = func(e Event, why error) { results <- Result{Event: e, Err: why} }
+	launch(t, config).Dispatch(oneEvent)
+	if got := receive(t, results); got.Err != ErrRepeated {
+		t.Errorf("got %v, want %v", got.Err, ErrRepeated)
+	}
+}
