@@ -9,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -68,7 +67,7 @@ func (r *Rotator) RunKeeperTasks() {
 		case time.Since(asked) >= finishRetryInterval:
 			asked = time.Now()
 			if older := r.leftoverEpochs(now); turns.shouldAct(taskFinish, len(older) > 0 &&
-				(before == 0 || !r.hasLaggingMember()), before) {
+				(before == 0 || len(r.unconfirmedMembers(r.ledger.PrimaryEpoch())) == 0), before) {
 				r.finishRotation(turns, older)
 			}
 		case before == 0:
@@ -234,14 +233,6 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 		return nil
 	}
 	return slices.DeleteFunc(ring.List(), func(e keyring.EpochInfo) bool { return e.Number >= primary.Number })
-}
-
-// hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
-func (r *Rotator) hasLaggingMember() bool {
-	primary := r.ledger.State().PrimaryEpoch
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool {
-		return r.transport.PeerStatus(p).State.PrimaryEpoch < primary
-	})
 }
 
 // finishRotation removes the older epochs if no live member needs them any more.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -98,10 +99,17 @@ func (r *Rotator) runExclusiveRotation(take func() (Rotation, error)) (Rotation,
 	return take()
 }
 
-// laggingMembers syncs with all live members and returns the names of the members that are not confirmed to
-// use epoch number or a later epoch.
+// unconfirmedMembers returns the live members that have not reported that they use epoch number or a later epoch.
+func (r *Rotator) unconfirmedMembers(number uint64) []*guard.Peer {
+	return slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool {
+		return r.transport.PeerStatus(p).State.PrimaryEpoch >= number
+	})
+}
+
+// laggingMembers syncs with the unconfirmed members, and returns the names of those that stay unconfirmed. The report
+// of any other member must suffice, because this node cannot dial a member behind NAT.
 func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
-	peers := r.config.Members.Peers()
+	peers := r.unconfirmedMembers(number)
 	done := r.syncAll(ctx, peers, func(s transport.State) bool { return s.PrimaryEpoch >= number })
 	for _, p := range peers {
 		if _, isDone := slices.BinarySearch(done, p.Name); !isDone {
