@@ -46,6 +46,7 @@ const (
 // task is the input of the handlers of an event or a query.
 type task struct {
 	number                int
+	answerPadding         int
 	payload               string
 	failingHost, slowHost *host
 	event                 *event // nil for a query
@@ -65,6 +66,11 @@ func (s *step) newTask(padding int) *task {
 	}
 	s.tasks = append(s.tasks, t)
 	return t
+}
+
+// answerOf returns the output of a host's handler for the task.
+func (t *task) answerOf(h *host) string {
+	return fmt.Sprintln(t.number, h.name+strings.Repeat("x", t.answerPadding))
 }
 
 // runsSinceWipe returns the runs that the host's disk can have a record of.
@@ -110,6 +116,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	if r.program == releaseName {
 		return h.runRelease(ctx, r, p), nil, nil
 	}
+	answer := fmt.Sprintln(number, h.name)
 	duration, fails := h.rng.upTo(pick(h.rng, 50*time.Millisecond, time.Second)), false
 	if v := h.world.findValue(findVariable(p, "SERF_USER_EVENT")); v != nil {
 		h.checkValueRun(v, r)
@@ -117,6 +124,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	} else {
 		t := h.world.tasks[number]
 		h.checkTaskRun(t, r, input)
+		answer = t.answerOf(h)
 		if fails = t.failingHost == h && r.program != "audit"; t.slowHost == h && r.program != "work" {
 			duration = slowRun
 		}
@@ -132,7 +140,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 		h.world.logf("       %s fails in %s for %d", h.name, r.program, number)
 		return failureCode, nil, nil
 	}
-	return 0, fmt.Appendln(nil, number, h.name), nil
+	return 0, []byte(answer), nil
 }
 
 // awaitNextRun returns within a millisecond after the host has started another run, or after 5 s.

@@ -15,9 +15,13 @@ type queryReport struct {
 	Unanswered    []struct{ Node, Reason, Detail string }
 }
 
+// longAnswer is a number of bytes that needs several packets.
+const longAnswer = 3000
+
 // askRandomQuery sends a query, and checks the report of the command.
 func (s *step) askRandomQuery() {
 	at, t, f := s.pickAgent(), s.newTask(0), s.pickFilter()
+	t.answerPadding = pick(s, 0, 0, longAnswer, 10*longAnswer)
 	var report queryReport
 	args := slices.Concat([]string{"query", "--timeout=3s"}, f.flags(), []string{"ask", t.payload})
 	r := s.callAgent(s.admin, at, args...)
@@ -30,7 +34,7 @@ func (s *step) askRandomQuery() {
 		h := s.findHost(name)
 		_, isSelected := f.matchHost(h, r.begunAt)
 		fact := h.stateOf(runKey{"ask", t.number})
-		if report.Responses[name] != fmt.Sprintln(t.number, name) || fact != stateDone || !isSelected {
+		if report.Responses[name] != t.answerOf(h) || fact != stateDone || !isSelected {
 			s.failf("answers are true", "the run on %s is %q, and the filter is %q: %v", name, fact, f.flags(), r)
 		}
 	}
@@ -49,16 +53,18 @@ func (s *step) askRandomQuery() {
 }
 
 // verifyQuery returns an error unless each reachable host with disk space answers a query.
+// The answers do not fit into a packet, because all waiting commands use short answers.
 func (w *world) verifyQuery(at *host) error {
 	if at.hasTrouble(fullDisk) {
 		return nil
 	}
 	t := w.newStep(0).newTask(0)
+	t.answerPadding = longAnswer
 	var report queryReport
 	r := w.askAgent(at, "query", "--timeout=8s", "ask", t.payload)
 	r.decodeJSON(&report)
 	for _, h := range w.membersWhere(at.canReach) {
-		if !h.hasTrouble(fullDisk) && report.Responses[h.name] != fmt.Sprintln(t.number, h.name) {
+		if !h.hasTrouble(fullDisk) && report.Responses[h.name] != t.answerOf(h) {
 			return fmt.Errorf("a query at %s has no answer from %s: %v", at.name, h.name, r)
 		}
 	}

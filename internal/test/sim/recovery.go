@@ -116,6 +116,8 @@ func (s *step) awaitValues(begun time.Time) {
 // probeCommands checks that the main commands succeed in a cluster without faults.
 func (s *step) probeCommands() {
 	const check = "commands work without faults"
+	// This check comes first, because a further rotation would remove the epochs that an interrupted rotation has left.
+	s.awaitPromise("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
 	s.awaitPromise(check, recoveryTime, s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {

@@ -41,3 +41,38 @@ func (s *step) rebootOnlyPublicHost() {
 	s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
 	s.recoverCluster()
 }
+
+// removeEpochsWithNAT checks that a keeper removes old epochs, although it cannot dial one member. The operator takes
+// the steps of the first rotation. A kill interrupts the second rotation before its last step.
+func (s *step) removeEpochsWithNAT() {
+	t := plainTraits(3, 1)
+	t.roundTrip = 100 * time.Millisecond
+	s.foundCluster(t)
+	keeper := s.members[0]
+	s.members[2].IsBehindNAT, s.traits.hasNAT = true, true
+	for _, args := range [][]string{{"keys", "install"}, {"keys", "use", "2"}, {"keys", "remove", "1"}} {
+		if r := s.callAgent(s.admin, keeper, args...); r.code != 0 {
+			s.abortf("commands work without faults", "got %v", r)
+		}
+	}
+	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate") })
+	for range 1000 {
+		if _, primary := keeper.listEpochs(); primary.Number == 3 {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	keeper.killAgent()
+	keeper.startAgent()
+	s.recoverCluster()
+}
+
+// askBehindNAT sends a query through a host that the answering members cannot dial.
+func (s *step) askBehindNAT() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[2]
+	h.IsBehindNAT, s.traits.hasNAT = true, true
+	if err := s.verifyQuery(h); err != nil {
+		s.failf("queries are answered", "%v", err)
+	}
+}

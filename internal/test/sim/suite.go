@@ -22,10 +22,13 @@ var stories = map[string]func(*step){
 	"power-cut-in-first-run": (*step).cutPowerInFirstRun,
 	"set-with-two-keepers":   (*step).setAfterClocksWereAhead,
 	"eviction-in-a-run":      (*step).evictClientInRun,
+	"replaced-run":           (*step).cutPowerInReplacedRun,
 	"replaced-event":         (*step).replaceEvent,
 
 	"one-public-host":         (*step).restartOnlyPublicHost,
 	"public-host-reboots":     (*step).rebootOnlyPublicHost,
+	"old-epochs-with-nat":     (*step).removeEpochsWithNAT,
+	"query-behind-nat":        (*step).askBehindNAT,
 	"dead-join-address":       (*step).joinWithDeadAddress,
 	"clock-jump-in-rotation":  (*step).finishRotationWithClocksAhead,
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
@@ -64,5 +67,5 @@ const (
 
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
 	furtherSeeds = "1-4,6,7,9-13,20,23,28,39,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461," +
-		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477,20503,21455"
+		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477,20503,21455,31022,31029"
 )
