@@ -184,7 +184,7 @@ func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 	defer x.mu.Unlock()
 	var due []dueReply
 	for _, out := range h.unconfirmedReplies {
-		if out.isStreaming || now.Before(out.nextSend) {
+		if now.Before(out.nextSend) {
 			continue
 		}
 		out.nextSend = now.Add(out.wait)
@@ -256,7 +256,7 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if origin == nil || x.activeStreams >= maxStreams || x.ctx.Err() != nil {
+	if origin == nil || out.isStreaming || x.activeStreams >= maxStreams || x.ctx.Err() != nil {
 		return
 	}
 	x.activeStreams++

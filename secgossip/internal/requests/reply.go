@@ -21,12 +21,19 @@ const (
 	repliesPerMember     = 4
 )
 
+// replyDialGrace is the time after which a pending dial counts as failed, so that the node offers its reply in packets.
+// A dial to a host behind NAT would fail only after the query, which takes 3 seconds in a small cluster.
+const replyDialGrace = 1500 * time.Millisecond
+
 // ErrNotTaken is returned if the querying node did not accept a reply, for example because it is busy.
 var ErrNotTaken = errors.New("reply was not accepted")
 
 // SendReply sends one signed reply to a member over a stream. It takes at most frameTimeout.
 func (s *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
+	overdue := time.AfterFunc(replyDialGrace, func() { s.config.Transport.RecordDialFailure(to.Name) })
+	defer overdue.Stop()
 	return s.config.Transport.WithStream(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
+		overdue.Stop()
 		// A listener without a free slot closes the stream without reading, so the write can fail.
 		err := wire.WriteFrame(conn, wire.FrameReply, raw)
 		if err == nil {
