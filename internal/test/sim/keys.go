@@ -57,6 +57,9 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 		if h == hosts[0] {
 			want = primary
 		}
+		if w.hadTrouble(wrongClock, w.recoveredAt) { // a keeper resumes a rotation only after the date of its epoch
+			held = slices.DeleteFunc(held, func(e epoch) bool { return e.Number > primary.Number })
+		}
 		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
 			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d",
 				h.name, held, hosts[0].name, want, w.lastEpoch)
