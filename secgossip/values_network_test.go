@@ -173,6 +173,30 @@ func TestChangeOfOneValueTransfersOnlyThatValue(t *testing.T) {
 	})
 }
 
+func TestValueSurvivesTheKeeperAsSoonAsSetReturns(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	took := make(map[bool]time.Duration)
+	for _, isPushLost := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			a, alice := c.host("a").start(), c.client("alice", "event:*")
+			b := c.host("b").start().join(a)
+			alice.setValue(a, "deploy", "v1")
+			c.settle()
+			if c.net.SetDelay(roundTrip/2, roundTrip/2); isPushLost {
+				c.net.SetLossRate(1)
+			}
+			begin := time.Now()
+			alice.setValue(a, "deploy", "v2")
+			took[isPushLost] = time.Since(begin)
+			a.crash()
+			b.awaitCurrentValue("v2", roundTrip/4)
+		})
+	}
+	if took[false] > took[true]/2 {
+		t.Errorf("set took %v with a confirmation, want at most half of the %v with a sync", took[false], took[true])
+	}
+}
+
 // A CI job sets and unsets one name for each preview environment, while a host is off.
 func TestUnsetValueDoesNotReturnAfterManyOtherNames(t *testing.T) {
 	skipIfShort(t)

@@ -74,8 +74,10 @@ type Exchange struct {
 	startupCh  chan struct{}    // signals to syncAtStartup that a member or a value has changed
 	candidates chan *guard.Peer // holds a member whose digest differs
 	syncing    sync.Map         // set of the names of the members that syncCandidates is syncing with
-	pushed     chan [][]byte    // values from packets, each with its credential
+	pushed     chan pushedValue
 	lag        lag
+
+	confirmations confirmations
 }
 
 // NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
@@ -83,7 +85,7 @@ func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
 		config: config, ctx: ctx,
 		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
-		pushed:   make(chan [][]byte, pushQueueSize),
+		pushed:   make(chan pushedValue, pushQueueSize),
 		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
@@ -128,14 +130,18 @@ func (x *Exchange) Run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		x.renewSignatures()
-		count, digest := 1, x.config.Store.digest()
+		count := 1
 		if rounds > 0 {
 			count = fanout
 		}
-		for _, member := range x.pickMembers(count) {
-			// The next digest replaces a lost digest.
-			_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:])
-		}
+		x.sendDigest(x.pickMembers(count)...)
+	}
+}
+
+func (x *Exchange) sendDigest(members ...*guard.Peer) {
+	digest := x.config.Store.digest()
+	for _, member := range members {
+		_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:]) // the next digest replaces a lost one
 	}
 }
 
@@ -172,6 +178,7 @@ func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []
 	}
 	if [32]byte(payload) == x.config.Store.digest() {
 		x.lag.noteAgreement(from.Name)
+		x.confirmations.noteMember(from.Name)
 		return nil
 	}
 	x.lag.noteDifference(from.Name, time.Now())
@@ -230,17 +237,19 @@ func (x *Exchange) syncCandidate(ctx context.Context, member *guard.Peer) {
 	})
 }
 
-// publishChanges forwards newly stored values to the node and to other members.
-func (x *Exchange) publishChanges(changes ...change) {
+// publishChanges forwards newly stored values to the node and to other members. It reports whether it has
+// pushed a value to all members.
+func (x *Exchange) publishChanges(changes ...change) (isPushed bool) {
 	if len(changes) == 0 {
-		return
+		return false
 	}
-	isPushed := len(changes) == 1 && x.pushValue(changes[0].value)
+	isPushed = len(changes) == 1 && x.pushValue(changes[0].value)
 	if x.reportChanges(changes); isPushed {
 		x.announceAfterPush()
 	} else {
 		x.announceSoon()
 	}
+	return isPushed
 }
 
 // reportChanges forwards newly stored values to the node.

@@ -29,7 +29,7 @@ func (x *Exchange) IsKeeper() bool {
 
 // Accept signs a verified request on a keeper, unless the stored value has the same or a higher number. It first
 // compares its values with other hosts, because another keeper may have accepted a value, or this keeper may have
-// been restored. It syncs again before it returns, so that the value survives the loss of this host.
+// been restored. It returns when other hosts have the value, so that the value survives the loss of this host.
 func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
 	result, reason := x.accept(ctx, req)
 	if reason != nil {
@@ -79,9 +79,13 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
-	x.publishChanges(change{v, former})
+	names, stop := x.confirmations.subscribe(len(x.config.Members.Peers()))
+	defer stop()
+	isPushed := x.publishChanges(change{v, former})
 	x.markStartupSyncDone()
-	x.syncWithKeepersAndSample(ctx, acceptWait)
+	if !isPushed || !x.awaitConfirmations(ctx, names) {
+		x.syncWithKeepersAndSample(ctx, acceptWait)
+	}
 	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
 }
 

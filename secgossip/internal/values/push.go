@@ -10,10 +10,17 @@ import (
 )
 
 // A keeper sends each value that it has signed to all members in a packet, because a sync costs a TLS handshake.
-// Digests and syncs still reach the members that miss the packet. Protocol 3.14.
+// A member confirms the value with its digest. Digests and syncs still reach the members that miss the packet.
+// Protocol 3.14.
 
 // pushQueueSize is the maximum number of pushed values that wait for verification. Further values are dropped.
 const pushQueueSize = 16
+
+// pushedValue is a signed value from a packet.
+type pushedValue struct {
+	raw    []byte
+	keeper *guard.Peer
+}
 
 // pushValue sends a value to the live members that can read the packet. It reports whether all members could.
 func (x *Exchange) pushValue(v *Value) (isComplete bool) {
@@ -37,7 +44,7 @@ func (x *Exchange) receivePushedValue(from *guard.Peer, _ wire.PacketType, paylo
 	}
 	if x.isKeeper(from) {
 		select {
-		case x.pushed <- [][]byte{bytes.Clone(payload), from.Record.Credential}:
+		case x.pushed <- pushedValue{bytes.Clone(payload), from}:
 		default:
 		}
 	}
@@ -50,8 +57,10 @@ func (x *Exchange) storePushedValues(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case items := <-x.pushed:
+		case v := <-x.pushed:
+			items := [][]byte{v.raw, v.keeper.Record.Credential}
 			if changes := x.config.Store.merge(items, x.config.Clock.Cluster()).changes; len(changes) > 0 {
+				x.sendDigest(v.keeper)
 				x.reportChanges(changes)
 				x.announceAfterPush()
 			}
