@@ -13,32 +13,38 @@ import (
 // confirmationWait is how long a keeper waits for members to confirm a pushed value, before it syncs with them instead.
 const confirmationWait = 500 * time.Millisecond
 
-// confirmations passes on the names of members that have sent the same digest as this host has. The zero value is ready
-// for use. It is safe for concurrent use.
-type confirmations struct {
-	mu          sync.Mutex
-	subscribers []chan pki.Name
+// confirmation is a digest of a member that was equal to the digest of this host when it arrived.
+type confirmation struct {
+	member pki.Name
+	digest [32]byte
 }
 
-// subscribe returns a channel that receives each later confirmation until stop is called. It holds up to size names.
-func (c *confirmations) subscribe(size int) (names <-chan pki.Name, stop func()) {
-	own := make(chan pki.Name, size)
+// confirmations passes each confirmation to all subscribers. The zero value is ready for use. It is safe for concurrent
+// use.
+type confirmations struct {
+	mu          sync.Mutex
+	subscribers []chan confirmation
+}
+
+// subscribe returns a channel that receives each later confirmation until stop is called. Its capacity is size.
+func (c *confirmations) subscribe(size int) (_ <-chan confirmation, stop func()) {
+	own := make(chan confirmation, size)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.subscribers = append(c.subscribers, own)
 	return own, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.subscribers = slices.DeleteFunc(c.subscribers, func(other chan pki.Name) bool { return other == own })
+		c.subscribers = slices.DeleteFunc(c.subscribers, func(other chan confirmation) bool { return other == own })
 	}
 }
 
-func (c *confirmations) noteMember(name pki.Name) {
+func (c *confirmations) publish(news confirmation) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, subscriber := range c.subscribers {
 		select {
-		case subscriber <- name:
+		case subscriber <- news:
 		default:
 		}
 	}
@@ -46,7 +52,7 @@ func (c *confirmations) noteMember(name pki.Name) {
 
 // awaitConfirmations reports whether all live keepers and fanout members confirm a value within confirmationWait. In a
 // smaller cluster, all members suffice.
-func (x *Exchange) awaitConfirmations(ctx context.Context, names <-chan pki.Name) bool {
+func (x *Exchange) awaitConfirmations(ctx context.Context, arrivals <-chan confirmation) bool {
 	ctx, cancel := context.WithTimeout(ctx, confirmationWait)
 	defer cancel()
 	keepers, needed := x.liveKeepers(), len(x.pickMembers(fanout))
@@ -54,8 +60,10 @@ func (x *Exchange) awaitConfirmations(ctx context.Context, names <-chan pki.Name
 	isAwaited := func(keeper *guard.Peer) bool { return !confirmed[keeper.Name] }
 	for len(confirmed) < needed || slices.ContainsFunc(keepers, isAwaited) {
 		select {
-		case name := <-names:
-			confirmed[name] = true
+		case c := <-arrivals:
+			if c.digest == x.config.Store.digest() { // otherwise the digest may be from before the value
+				confirmed[c.member] = true
+			}
 		case <-ctx.Done():
 			return false
 		}

@@ -178,7 +178,7 @@ func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []
 	}
 	if [32]byte(payload) == x.config.Store.digest() {
 		x.lag.noteAgreement(from.Name)
-		x.confirmations.noteMember(from.Name)
+		x.confirmations.publish(confirmation{from.Name, [32]byte(payload)})
 		return nil
 	}
 	x.lag.noteDifference(from.Name, time.Now())

@@ -79,11 +79,11 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
-	names, stop := x.confirmations.subscribe(len(x.config.Members.Peers()))
+	arrivals, stop := x.confirmations.subscribe(len(x.config.Members.Peers()))
 	defer stop()
 	isPushed := x.publishChanges(change{v, former})
 	x.markStartupSyncDone()
-	if !isPushed || !x.awaitConfirmations(ctx, names) {
+	if !isPushed || !x.awaitConfirmations(ctx, arrivals) {
 		x.syncWithKeepersAndSample(ctx, acceptWait)
 	}
 	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
