@@ -72,7 +72,8 @@ func (f Fix) add(value any) Fix {
 // With replaces {1} by the first argument, {2} by the second argument, and so on. In a command, each argument becomes
 // one word for the shell.
 func (f Fix) With(args ...any) (filled Fix) {
-	if len(args) == 0 { // the declarations call this at each start of a program, which must not compile the pattern
+	// The declarations call With at each start of a program, which must not compile the pattern.
+	if len(args) == 0 {
 		return slices.Clone(f)
 	}
 	var words []any

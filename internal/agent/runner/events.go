@@ -35,7 +35,8 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 		event := r.toHandlerEvent(single)
 		event.Origin, event.Number = m.Origin, m.Number
 		r.folder.awaitUpdate()
-		isReplaced := m.IsReplaced && !r.handlers.HasStarted(event) // a power cut can remove the outcome of a run
+		// A power cut can remove the outcome of a run, so only the journal shows that the run has begun.
+		isReplaced := m.IsReplaced && !r.handlers.HasStarted(event)
 		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(single, isReplaced, time.Now()) {
 			r.skipLateEvent(event)
 		} else {
