@@ -156,7 +156,7 @@ func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	if !r.transport.CanDial(from) && r.catchUpFromOthers(wanted) {
 		return
 	}
-	if _, err := r.syncWith(r.ctx, from); err != nil {
+	if err := r.syncWith(r.ctx, from); err != nil {
 		r.config.Logger.Warn("cannot fetch an epoch", slog.Uint64("epoch", wanted[0].Number),
 			slog.String("node", string(from.Name)), slog.Any("error", err))
 		retry.Sleep(r.ctx, time.Second)
@@ -181,7 +181,7 @@ func (r *Rotator) catchUpFromOthers(wanted []wire.SecretRequest) bool {
 	})
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
-		_, _ = r.syncWith(r.ctx, others[rand.IntN(len(others))]) // on error, try another member
+		_ = r.syncWith(r.ctx, others[rand.IntN(len(others))]) // on error, try another member
 		if r.ledger.State().HighestEpoch >= wanted[0].Number {
 			break
 		}

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -221,10 +219,6 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 	notified := make(map[pki.Name]bool)
 	report(Progress{Node: string(r.config.Name), Step: step})
 	reached := make(map[pki.Name]bool)
-	reach := func(name pki.Name) {
-		reached[name] = true
-		report(Progress{Node: string(name), Step: step})
-	}
 	quiet := time.NewTimer(reportWithin)
 	defer quiet.Stop()
 	for {
@@ -234,7 +228,8 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 			switch {
 			case reached[p.Name]:
 			case done(r.transport.PeerStatus(p).State):
-				reach(p.Name)
+				reached[p.Name] = true
+				report(Progress{Node: string(p.Name), Step: step})
 			default:
 				waiting = append(waiting, p)
 			}
@@ -255,9 +250,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 		case <-quiet.C:
 			// A member that cannot be dialled fetches the secret from other members, and reports that by a packet.
 			waiting = slices.DeleteFunc(waiting, func(p *guard.Peer) bool { return !r.transport.CanDial(p) })
-			for _, name := range r.syncAll(ctx, waiting, done) {
-				reach(name)
-			}
+			syncAll(ctx, waiting, r.syncWith) // each sync updates the reported state
 			quiet.Reset(syncRetryDelay)
 		}
 	}
@@ -325,7 +318,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 		}
 	}
 	peers = slices.DeleteFunc(peers, func(p *guard.Peer) bool { return reached[p.Name] })
-	for _, name := range r.syncAll(ctx, peers, nil) {
+	for _, name := range syncAll(ctx, peers, r.syncWith) {
 		reached[name] = true
 		all.Reached = append(all.Reached, string(name))
 	}
@@ -346,13 +339,12 @@ const (
 	syncTimeout = 10 * time.Second
 )
 
-// syncAll syncs with all peers and returns the sorted names of the peers that answered. If done is not
-// nil, their state must also satisfy done.
-func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(transport.State) bool) []pki.Name {
+// syncAll calls syncOne for all peers, and returns the sorted names of the peers that answered.
+func syncAll(ctx context.Context, peers []*guard.Peer, syncOne func(context.Context, *guard.Peer) error) []pki.Name {
 	var mu sync.Mutex
 	var names []pki.Name
 	slots.ForEach(slices.All(peers), syncWorkers, func(_ int, p *guard.Peer) {
-		if state, err := r.syncWith(ctx, p); err != nil || done != nil && !done(state) {
+		if syncOne(ctx, p) != nil {
 			return
 		}
 		mu.Lock()
@@ -363,11 +355,9 @@ func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(tr
 	return names
 }
 
-// syncWith syncs with a member and returns its state.
-func (r *Rotator) syncWith(ctx context.Context, p *guard.Peer) (transport.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
-	defer cancel()
-	return r.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
+// syncWith syncs with a member. A member behind NAT opens the stream on request.
+func (r *Rotator) syncWith(ctx context.Context, p *guard.Peer) error {
+	return r.transport.RequestSync(ctx, p, syncTimeout)
 }
 
 // requireKeeper returns nil on a running keeper. On other nodes it returns persist.ErrClosed, or ErrNotKeeper with

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -106,15 +105,12 @@ func (r *Rotator) unconfirmedMembers(number uint64) []*guard.Peer {
 	})
 }
 
-// laggingMembers syncs with the unconfirmed members, and returns the names of those that stay unconfirmed. The report
-// of any other member must suffice, because this node cannot dial a member behind NAT.
+// laggingMembers syncs with the unconfirmed members, and returns the names of the members that stay unconfirmed. An
+// earlier report must suffice, because a member of an older version behind NAT accepts no stream.
 func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
-	peers := r.unconfirmedMembers(number)
-	done := r.syncAll(ctx, peers, func(s transport.State) bool { return s.PrimaryEpoch >= number })
-	for _, p := range peers {
-		if _, isDone := slices.BinarySearch(done, p.Name); !isDone {
-			names = append(names, string(p.Name))
-		}
+	syncAll(ctx, r.unconfirmedMembers(number), r.syncWith)
+	for _, p := range r.unconfirmedMembers(number) {
+		names = append(names, string(p.Name))
 	}
 	return names
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -57,11 +59,20 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		if len(spread.Missing) == 0 && round > 0 || ctx.Err() != nil {
 			return spread
 		}
-		for _, name := range r.syncAll(ctx, waiting, nil) {
+		for _, name := range syncAll(ctx, waiting, r.dialAndSync) {
 			synced[name] = true
 		}
 		retry.Sleep(ctx, syncRetryDelay)
 	}
+}
+
+// dialAndSync is like syncWith, but accepts no stream that the member has opened. The sync of such a stream may have
+// begun before the call.
+func (r *Rotator) dialAndSync(ctx context.Context, p *guard.Peer) error {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	_, err := r.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
+	return err
 }
 
 // trustListSources is the number of members that FetchTrustLists asks.

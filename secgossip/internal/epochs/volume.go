@@ -84,5 +84,5 @@ func (r *Rotator) syncRandomMembers(ctx context.Context, long time.Duration, cou
 	// Shuffle, so that unresponsive members cannot starve the other members.
 	rand.Shuffle(len(stalePeers), func(i, j int) { stalePeers[i], stalePeers[j] = stalePeers[j], stalePeers[i] })
 	stalePeers = stalePeers[:min(len(stalePeers), count)]
-	r.syncAll(ctx, stalePeers, nil)
+	syncAll(ctx, stalePeers, r.syncWith)
 }

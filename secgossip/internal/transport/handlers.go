@@ -63,7 +63,10 @@ func (t *Transport) HandleRenewals(renew, renewExpired func(request []byte) (ans
 
 // serveRequest passes a stream to the handler for its purpose, after the sync.
 func (t *Transport) serveRequest(conn *tls.Conn, member *guard.Peer, purpose wire.Purpose) error {
-	if purpose == wire.PurposeRenewal {
+	switch purpose {
+	case wire.PurposeEpoch:
+		return nil // the sync was all
+	case wire.PurposeRenewal:
 		return serveRenewal(conn, t.certificates.renew)
 	}
 	if serve := t.streams[purpose]; serve != nil {

@@ -34,7 +34,7 @@ const (
 // IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets instead.
 func (p Purpose) IsReversible() bool {
 	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues ||
-		p == PurposeRelease
+		p == PurposeRelease || p == PurposeEpoch
 }
 
 // IncludesRepair reports whether the sync of such a stream also exchanges missing events.
