@@ -17,6 +17,8 @@ const (
 	valueTime = 30 * time.Second
 	// recoveryTime is the time after the last fault within which all promises hold.
 	recoveryTime = 90 * time.Second
+	// takeoverTime is how long a keeper waits for another keeper to do due work, plus the interval of its checks.
+	takeoverTime = 65 * time.Second
 	// patience limits how long a run continues after a promise was late.
 	patience = 3 * time.Minute
 )
@@ -30,9 +32,9 @@ func (w *world) awaitPromise(check string, limit time.Duration, verify func() er
 		switch {
 		case err == nil:
 			return
-		case time.Since(begun) > patience:
+		case time.Since(begun) > max(limit, patience):
 			w.failf(check, "%v", err)
-			w.abortf("recovery", "%s, even after %v: %v", check, patience, err)
+			w.abortf("recovery", "%s, even after %v: %v", check, max(limit, patience), err)
 		case isLate:
 			w.failf(check, "after %v: %v", limit, err)
 			pause = 30 * time.Second
@@ -116,8 +118,7 @@ func (s *step) awaitValues(begun time.Time) {
 // probeCommands checks that the main commands succeed in a cluster without faults.
 func (s *step) probeCommands() {
 	const check = "commands work without faults"
-	// This check comes first, because a further rotation would remove the epochs that an interrupted rotation has left.
-	s.awaitPromise("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
+	s.awaitSingleEpoch() // the next rotation would hide the epochs that an interrupted rotation has left
 	s.awaitPromise(check, recoveryTime, s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {
@@ -131,7 +132,14 @@ func (s *step) probeCommands() {
 		s.failf("event works without faults", "got %v", r)
 	}
 	s.awaitPromise("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
-	s.awaitPromise("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
+	s.awaitSingleEpoch()
+}
+
+// awaitSingleEpoch waits until no member holds an old epoch. If only the last keeper holds one, that keeper first waits
+// for each other keeper.
+func (s *step) awaitSingleEpoch() {
+	limit := recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime
+	s.awaitPromise("old epochs are removed", limit, func() error { return s.verifyEpoch(s.members, true) })
 }
 
 // markRecovered records that all members know each other, and removes the evicted hosts.

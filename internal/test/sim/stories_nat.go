@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"strings"
 	"syscall"
 	"time"
 )
@@ -50,8 +51,8 @@ func (s *step) removeEpochsWithNAT() {
 	s.foundCluster(t)
 	keeper := s.members[0]
 	s.members[2].IsBehindNAT, s.traits.hasNAT = true, true
-	for _, args := range [][]string{{"keys", "install"}, {"keys", "use", "2"}, {"keys", "remove", "1"}} {
-		if r := s.callAgent(s.admin, keeper, args...); r.code != 0 {
+	for _, command := range []string{"keys rotate --dry-run", "keys install", "keys use 2", "keys remove 1"} {
+		if r := s.callAgent(s.admin, keeper, strings.Fields(command)...); r.code != 0 {
 			s.abortf("commands work without faults", "got %v", r)
 		}
 	}
