@@ -8,9 +8,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -91,7 +93,8 @@ func Main(command Command) int {
 
 func (s scenario) checkFlags() error {
 	if s.story != "" && stories[s.story] == nil {
-		return fmt.Errorf("there is no story %q", s.story)
+		return fmt.Errorf("there is no story %q; the stories are %s", s.story,
+			strings.Join(slices.Sorted(maps.Keys(stories)), ", "))
 	}
 	for name := range strings.SplitSeq(s.without, ",") {
 		if name != "" && findKind(name) == nil {

@@ -75,6 +75,10 @@ func (s *search) runScenarios(all []scenario) error {
 	if len(s.failed) > 0 {
 		return fmt.Errorf("%d of %d runs failed; -shrink reduces the steps of a run", len(s.failed), len(all))
 	}
+	if s.isReplaying {
+		fmt.Println("each run gave the same hash twice")
+	}
+	fmt.Println("all runs passed")
 	return nil
 }
 
