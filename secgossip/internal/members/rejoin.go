@@ -23,6 +23,7 @@ type Finder struct {
 	config  *Config
 	members *List
 	trust   Trust
+	claims  Claims
 	reach   func(address string) error // runs a memberlist push/pull with the node at address
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see sampleFormerAddresses
@@ -43,6 +44,11 @@ type Trust interface {
 
 	Issuers() [][]byte
 	AddIssuer(certificate []byte, now time.Time) (added bool, err error)
+}
+
+// Claims knows the nodes whose new tags memberlist ignores.
+type Claims interface {
+	TakeOvertaken() *guard.Peer
 }
 
 const (
@@ -72,9 +78,9 @@ const (
 )
 
 // NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
-func NewFinder(members *List, trust Trust, reach func(address string) error) *Finder {
+func NewFinder(members *List, trust Trust, claims Claims, reach func(address string) error) *Finder {
 	return &Finder{
-		config: &members.config, members: members, trust: trust, reach: reach,
+		config: &members.config, members: members, trust: trust, claims: claims, reach: reach,
 		attemptSlots: make(chan struct{}, maxConcurrentRejoins),
 	}
 }
@@ -110,6 +116,9 @@ func (f *Finder) Run(ctx context.Context) {
 				continue
 			}
 			omitted = 0
+			if p := f.claims.TakeOvertaken(); p != nil && f.members.Status(p.Name) == StatusAlive {
+				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
+			}
 			to := f.nextAbsent()
 			if to == nil && time.Since(begin) < StartupSyncPeriod {
 				for _, p := range f.members.RandomPeers(1) {

@@ -60,8 +60,10 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 	})
 	c.list.ExpectKnownNodes()
 	c.setStatus("a", StatusAlive)
-	return NewFinder(c.list, c, c.reach), c
+	return NewFinder(c.list, c, c, c.reach), c
 }
+
+func (c *finderNode) TakeOvertaken() *guard.Peer { return nil }
 
 func (c *finderNode) setStatus(name pki.Name, status Status) {
 	c.list.states.storeStatus(string(name), status)
