@@ -42,10 +42,13 @@ func (w *world) checkTargets(command string, at *host, f filter, r result, names
 	}
 }
 
-// mayLackTags reports whether an agent may have only the record of another host. A command may then name that host as
-// missing, whatever its tags are.
+// mayLackTags reports whether an agent may have only the record of another host, or only the part of its tags that fits
+// into an alive message. A command may then name that host as missing, whatever its tags are.
 func (h *host) mayLackTags(other *host, since time.Time) bool {
-	return !h.mustKnow(other, since) || h.knownAt.IsZero()
+	const maxTagsInMessage = 32
+	isLarge := func(t tags) bool { return len(t) > maxTagsInMessage }
+	return !h.mustKnow(other, since) || h.knownAt.IsZero() ||
+		slices.ContainsFunc(other.tags.valuesSince(h.world.recoveredAt), isLarge)
 }
 
 // checkReachable checks that a command claims answers only from hosts that its agent could reach.

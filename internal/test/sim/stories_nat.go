@@ -25,6 +25,22 @@ func (s *step) restartOnlyPublicHost() {
 	s.recoverCluster()
 }
 
+// changeTagsOfOnlyPublicHost changes the tags of the only host that accepts connections, after each of several quick
+// restarts. The host cannot dial its members, so it does not learn that they know a higher incarnation.
+func (s *step) changeTagsOfOnlyPublicHost() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[0]
+	s.members[1].IsBehindNAT, s.members[2].IsBehindNAT, s.traits.hasNAT = true, true, true
+	time.Sleep(saveTime)
+	for range 3 {
+		s.changeTagsOf(h)
+		s.awaitPromise("members are alive", reunionTime, s.verifyAllMembers)
+		h.killAgent()
+		h.startAgent()
+		time.Sleep(reunionTime)
+	}
+}
+
 // rebootOnlyPublicHost shuts down the only host that accepts connections, and starts it again. Its members list it as
 // left. They must dial it anyway, because it cannot dial them.
 func (s *step) rebootOnlyPublicHost() {

@@ -16,9 +16,10 @@ type tags map[string]string
 // roles are the values of the tag that filters use.
 var roles = []string{"web", "db"}
 
-// changeTags replaces the tags of a host by a random number of new tags.
-func (s *step) changeTags() {
-	h := s.pickAgent()
+func (s *step) changeTags() { s.changeTagsOf(s.pickAgent()) }
+
+// changeTagsOf replaces the tags of a host by a random number of new tags.
+func (s *step) changeTagsOf(h *host) {
 	if h.faults[tagsGroup] {
 		return
 	}
