@@ -10,6 +10,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+const notRunningText = "the agent is not running yet"
+
 // callDispatcher is an http.Handler that forwards authorized RPC calls to the service. Until the node runs,
 // it returns an error that explains what the agent is waiting for. The zero value is ready to use.
 type callDispatcher struct {
@@ -28,9 +30,18 @@ func (c *callDispatcher) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		(*handler).ServeHTTP(w, r)
 		return
 	}
-	why := "the agent is not running yet"
+	why := notRunningText
 	if reason := c.waitReason.Load(); reason != nil && *reason != "" {
 		why = *reason
 	}
 	rpc.Refuse(w, r, rpcauth.Verdict(connect.CodeUnavailable.String()), why)
+}
+
+// refuseCall is like rpc.Refuse, but reports no client as unauthenticated until the node runs. Only the node reads the
+// stored certificates of issuers, so the token may be valid.
+func (c *callDispatcher) refuseCall(w http.ResponseWriter, r *http.Request, verdict rpcauth.Verdict, why string) {
+	if verdict == rpcauth.Unauthenticated && c.handler.Load() == nil {
+		verdict, why = rpcauth.Verdict(connect.CodeUnavailable.String()), notRunningText
+	}
+	rpc.Refuse(w, r, verdict, why)
 }

@@ -31,7 +31,7 @@ func (p *process) serveRPC() error {
 		Rules:    rpc.Rules(),
 		Now:      time.Now,
 		Audit:    p.logCallDecision,
-		Refuse:   rpc.Refuse,
+		Refuse:   p.dispatcher.refuseCall,
 	})
 	if err != nil {
 		return err
