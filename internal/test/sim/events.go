@@ -145,7 +145,7 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 		w.failf("events run only on selected hosts", "%s runs %d, whose filter is %q",
 			h.name, t.number, e.filter.flags())
 	}
-	if h.eviction.isConfirmedByAll(e.firedAt) {
+	if h.eviction.isConfirmedByAll(e.firedAt) && e.origin != h { // a client may not know of the eviction
 		w.failf("evicted hosts get no events", "%s runs %d", h.name, t.number)
 	}
 	if len(earlier) == 0 {
