@@ -50,6 +50,7 @@ type releaseRun struct {
 
 // rolloutReport is the output of the commands that deploy.
 type rolloutReport struct {
+	ID      string // of the value
 	Stopped bool
 	Hosts   []struct {
 		Node, State string
@@ -78,8 +79,9 @@ func (r *release) arguments() []string {
 func (r *release) isRollout() bool { return r.way == byRollingSet || r.way == byRollingEvent }
 
 // isStep reports whether a run belongs to a step. The first run always does, and the value has another Lamport time.
+// But a keeper raises the number of a value that it has signed with a wrong clock, so the id counts too.
 func (r *release) isStep(run *releaseRun) bool {
-	return r.isRollout() && (len(r.runs) == 0 || r.runs[0].ltime == run.ltime)
+	return r.isRollout() && run.eventID != r.report.ID && (len(r.runs) == 0 || r.runs[0].ltime == run.ltime)
 }
 
 func (s *step) rollOutRandomly() {
