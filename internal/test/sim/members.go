@@ -20,6 +20,12 @@ func (h *host) mustKnow(other *host, since time.Time) bool {
 	if time.Since(other.knownAt) > 29*day { // members forget a host after 30 days
 		return false
 	}
+	// A new host refuses the certificates from an evicted keeper, until their holders have renewed them.
+	if slices.ContainsFunc(h.world.hosts, func(k *host) bool {
+		return k.isKeeper && k.eviction != nil && k.eviction.isOpen() && k.eviction.begunAt.Before(h.joinedAt)
+	}) {
+		return false
+	}
 	learnedAt := slices.MaxFunc([]time.Time{h.joinedAt, other.knownAt}, time.Time.Compare)
 	hasEndedEarly := slices.ContainsFunc(h.world.periods, func(p *period) bool {
 		return p.host == h && p.trouble == down && !p.from.Before(learnedAt) && p.from.Sub(learnedAt) < saveTime
