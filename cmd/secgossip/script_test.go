@@ -3,6 +3,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net"
 	"os"
@@ -42,7 +43,8 @@ import (
 //	memory NAME [MIB]          records a daemon's memory, or expects less growth than MIB
 //	nosecrets HOME FILE...     expects no secret of HOME in files, output or arguments
 //
-// Every script has a passphrase in ./pass, and its own addresses GOSSIP1 to GOSSIP4 and RPC1 to RPC4.
+// Every script has a passphrase in ./pass, and its own addresses GOSSIP1 to GOSSIP4 and RPC1 to RPC4. DISCOVER is its
+// own name for mDNS, because all processes of a machine receive the queries on loopback.
 
 func TestMain(m *testing.M) {
 	agent.RunIfChildProcess()
@@ -101,6 +103,7 @@ func TestScripts(t *testing.T) {
 				e.Setenv(fmt.Sprintf("GOSSIP%d", i), freeAddress(t))
 				e.Setenv(fmt.Sprintf("RPC%d", i), freeAddress(t))
 			}
+			e.Setenv("DISCOVER", strings.ToLower(rand.Text()))
 			w := &scriptState{templates: made, env: e.Vars, dir: e.WorkDir, daemons: make(map[string]*daemon)}
 			e.Values[stateKey{}] = w
 			e.Defer(w.end)

@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"crypto/rand"
 	"net"
 	"net/netip"
 	"slices"
@@ -18,7 +19,8 @@ func TestNeighboursFindEachOther(t *testing.T) {
 	if err != nil {
 		t.Skipf("no loopback named lo: %v", err)
 	}
-	ours, others := Neighbours{Name: "demo", Iface: lo}, Neighbours{Name: "other", Iface: lo}
+	name := strings.ToLower(rand.Text()) // other tests on this machine use the same interface
+	ours, others := Neighbours{Name: name, Iface: lo}, Neighbours{Name: name + "-other", Iface: lo}
 	stop, err := ours.Announce("web-1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, 7946)
 	if err != nil {
 		t.Skipf("multicast DNS cannot be spoken here: %v", err)
