@@ -79,7 +79,9 @@ func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
 		guest := c.host("guest")
 		c.issuedBy(s.issuers["a"], guest)
 		guest.start().join(s.a)
-		s.x.awaitStatus("guest", StatusAlive)
+		if !s.x.awaitStatus("guest", StatusAlive) {
+			t.Fatal("x does not list guest as alive")
+		}
 		c.settle()
 		if plan := s.wantPlan(s.x, Theft{Name: "k", Since: s.safeUntil}, "a b guest x y | "+attackerEnds); plan.EndsClients {
 			t.Error("the correction ends all clients, want that they stay")
@@ -90,7 +92,9 @@ func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
 		late := c.host("late")
 		c.issuedBy(s.issuers["a"], late)
 		late.start().join(s.a)
-		s.x.awaitStatus("late", StatusAlive) // gossip may miss x, which then waits for a push/pull
+		if !s.x.awaitStatus("late", StatusAlive) { // gossip may miss x, which then waits for a push/pull
+			t.Fatal("x does not list late as alive")
+		}
 		c.settle()
 		s.wantPlan(s.x, Theft{Name: "b", Since: second}, "a guest x y | late: new")
 		s.wantPlan(s.x, Theft{Name: "b", Since: time.Now()}, "a guest late x y | ")
