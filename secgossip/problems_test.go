@@ -52,3 +52,18 @@ func TestEveryHostListsTheProblemsOfAll(t *testing.T) {
 		}
 	})
 }
+
+func TestProblemsOfAHostEndWhenItLeaves(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a").start(), c.host("b")
+		b.settings = func(config *Config) {
+			config.Problems = func() []Problem { return []Problem{{What: "broken", Severity: SeverityWarning}} }
+		}
+		b.start().join(a)
+		a.awaitProblems("while b runs", time.Minute, "b: broken")
+		if err := errors.Join(b.node.Leave(), b.node.Close()); err != nil {
+			t.Fatal(err)
+		}
+		a.awaitProblems("after b has left", 5*time.Second)
+	})
+}

@@ -169,7 +169,21 @@ func (m *Monitor) mergeWithRemote(found []problem.Problem) []problem.Problem {
 	for _, p := range found {
 		own = append(own, m.describeProblem(p))
 	}
-	return problems.Merge(string(m.config.Name), own, m.config.Exchange.RemoteProblems())
+	return problems.Merge(string(m.config.Name), own, m.listRemoteProblems())
+}
+
+// listRemoteProblems returns the problems that other hosts report. It omits the hosts that have left for good, whose
+// last reports are still valid.
+func (m *Monitor) listRemoteProblems() []problem.Problem {
+	isGone := make(map[string]bool)
+	for _, member := range m.config.Members.All() {
+		if member.State == members.StateGone {
+			isGone[member.Name] = true
+		}
+	}
+	return slices.DeleteFunc(m.config.Exchange.RemoteProblems(), func(p problem.Problem) bool {
+		return isGone[p.Nodes[0]]
+	})
 }
 
 // LegacyProblemInfo returns the next step and the cause of each problem, keyed by its text, for clients that do not
