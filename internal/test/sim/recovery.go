@@ -118,7 +118,9 @@ func (s *step) awaitValues(begun time.Time) {
 // probeCommands checks that the main commands succeed in a cluster without faults.
 func (s *step) probeCommands() {
 	const check = "commands work without faults"
-	s.awaitSingleEpoch() // the next rotation would hide the epochs that an interrupted rotation has left
+	// The next rotation would hide the epochs that an interrupted rotation has left. If only the last keeper holds such
+	// an epoch, that keeper first waits for each other keeper.
+	s.awaitSingleEpoch(recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime)
 	s.awaitPromise(check, recoveryTime, s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {
@@ -132,13 +134,11 @@ func (s *step) probeCommands() {
 		s.failf("event works without faults", "got %v", r)
 	}
 	s.awaitPromise("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
-	s.awaitSingleEpoch()
+	s.awaitSingleEpoch(recoveryTime)
 }
 
-// awaitSingleEpoch waits until no member holds an old epoch. If only the last keeper holds one, that keeper first waits
-// for each other keeper.
-func (s *step) awaitSingleEpoch() {
-	limit := recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime
+// awaitSingleEpoch waits until no member holds an old epoch.
+func (s *step) awaitSingleEpoch(limit time.Duration) {
 	s.awaitPromise("old epochs are removed", limit, func() error { return s.verifyEpoch(s.members, true) })
 }
 
