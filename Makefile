@@ -156,9 +156,12 @@ figures: ## Measure a node in clusters of 3 to 500, in virtual time
 
 # It builds Serf's program too, and takes 40 minutes. PARTS selects single parts, and FORMER adds a commit to the
 # comparison: make versus PARTS=day FORMER=HEAD~1
+# The program gets the version of a release, because a development build also asks members for their versions.
 .PHONY: versus
+versus: VERSION := $(RELEASE)
+versus: BIN := bin/versus
 versus: build ## Measure 3, 10 and 30 agents beside as many of Serf's
-	cd bench && $(GO) run . -bin ../bin/secgossip $(if $(PARTS),-parts $(PARTS)) $(if $(FORMER),-former $(FORMER))
+	cd bench && $(GO) run . -bin ../$(BIN)/secgossip $(if $(PARTS),-parts $(PARTS)) $(if $(FORMER),-former $(FORMER))
 
 # It needs QEMU and apt, and takes some minutes for each kernel. One alone:
 # make kernels KERNELS=12

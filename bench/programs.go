@@ -39,7 +39,7 @@ func buildCommit(ctx context.Context, folder, commit string) (*program, error) {
 	for _, command := range [][]string{
 		{"git", "archive", "--output", source + ".tar", "--end-of-options", commit},
 		{"tar", "-xf", source + ".tar", "-C", source},
-		{"make", "-C", source, "build"},
+		{"make", "-C", source, "build", "VERSION=0.1.0"}, // a release, as in `make versus`
 	} {
 		if err := runTool(ctx, "..", command[0], command[1:]...); err != nil {
 			return nil, fmt.Errorf("building commit %s: %w", commit, err)
