@@ -126,7 +126,7 @@ func (d dispatcher) NoteMissed(e Event) bool { return d.config.Missed == nil || 
 func (d dispatcher) QueueQuery(q Query) {
 	if d.builtinQueryHandler(q.Name) != nil && !slices.Contains(d.config.ObservedBuiltins, q.Name) {
 		select {
-		case d.builtinQueries <- q:
+		case d.builtinQueries <- new(q):
 		default:
 		}
 		return

@@ -36,6 +36,8 @@ const (
 	// writeSize is the maximum number of bytes in one write. Frames share a write, because each write wakes
 	// the other process.
 	writeSize = 64 << 10
+	// readSize is the size of the read buffer, which holds about 50 small events. Larger frames bypass it.
+	readSize = 16 << 10
 	// frameTimeout is how long the other end may take to read writeSize bytes, or to finish sending a frame.
 	frameTimeout = 30 * time.Second
 	// flushTimeout is how long Close waits for the queued messages to be sent.

@@ -92,7 +92,7 @@ func (l *Link) Serve(functions ...Function) error {
 		s.functions[f.name] = f
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	for reader := bufio.NewReaderSize(l.pipe, writeSize); s.ctx.Err() == nil; {
+	for reader := bufio.NewReaderSize(l.pipe, readSize); s.ctx.Err() == nil; {
 		if err := s.serveFrame(reader); err != nil {
 			s.cancel(err)
 		}

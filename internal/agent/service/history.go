@@ -19,12 +19,16 @@ const (
 	// maxHistory limits the user events and, separately, the member records in the history. Both together fit
 	// into maxBatchSize.
 	maxHistory = 1000
+
+	// historyBlockSize is the number of bytes of the encoded events that share one allocation.
+	historyBlockSize = 8 << 10
 )
 
 // history holds shortened records of recent user events, and of members that failed, left or returned. The two lists
 // are separate, so that a burst of events does not remove the failure of a host. Each list is oldest first.
 type history struct {
 	events  [][]byte // encoded, because 1,000 decoded records would fragment the heap
+	block   []byte   // unused rest of the allocation that holds the latest events
 	members []*secgossipv1.EventRecord
 	changes uint64 // number of records added so far
 }
@@ -40,11 +44,7 @@ func (h *history) addRecord(record *secgossipv1.EventRecord) {
 		if len(u.GetPayload()) <= rpcauth.MaxEventPayload {
 			short.Payload = u.GetPayload()
 		}
-		kind := &secgossipv1.EventRecord_User{User: short}
-		if encoded, err := proto.Marshal(&secgossipv1.EventRecord{Seen: record.GetSeen(), Kind: kind}); err == nil {
-			h.events = appendToHistory(h.events, encoded)
-			h.changes++
-		}
+		h.addEvent(&secgossipv1.EventRecord{Seen: record.GetSeen(), Kind: &secgossipv1.EventRecord_User{User: short}})
 	}
 	kind := handler.Kind(record.GetMember().GetType())
 	for _, m := range record.GetMember().GetMembers() {
@@ -58,6 +58,18 @@ func (h *history) addRecord(record *secgossipv1.EventRecord) {
 			})
 			h.changes++
 		}
+	}
+}
+
+// addEvent encodes a record next to the previous events. Separate allocations would lie scattered among short-lived
+// objects, and keep several times their size in memory.
+func (h *history) addEvent(record *secgossipv1.EventRecord) {
+	if size := proto.Size(record); size > cap(h.block) {
+		h.block = make([]byte, 0, max(historyBlockSize, size))
+	}
+	if encoded, err := (proto.MarshalOptions{}).MarshalAppend(h.block, record); err == nil {
+		h.events, h.block = appendToHistory(h.events, encoded), encoded[len(encoded):]
+		h.changes++
 	}
 }
 

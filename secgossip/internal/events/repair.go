@@ -51,7 +51,7 @@ func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []b
 		return err
 	}
 	select {
-	case b.summaries <- summaryPacket{from, summary, kind == wire.PacketSummary}:
+	case b.summaries <- &summaryPacket{from, summary, kind == wire.PacketSummary}:
 	default:
 		b.counts.summariesDropped.Add(1)
 	}
@@ -96,7 +96,7 @@ func (b *Bus) repairLoop() {
 				b.counts.summariesDropped.Add(1)
 				continue
 			}
-			b.answerSummary(t)
+			b.answerSummary(*t)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (d *Detector) replaceAddressesWithNames(text string) string {
 }
 
 func (l *logWriter) Write(line []byte) (int, error) {
-	text := l.replaceAddressesWithNames(strings.TrimSpace(string(line)))
+	text := strings.TrimSpace(string(line))
 	level := slog.LevelDebug
 	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
@@ -72,7 +72,10 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	if text == "Refuting a dead message (from: "+string(l.config.Name)+")" {
 		level = slog.LevelDebug // normal after a leave and a restart
 	}
-	attrs := []slog.Attr{slog.String("detail", text)}
+	if !l.config.Logger.Enabled(context.Background(), level) {
+		return len(line), nil
+	}
+	attrs := []slog.Attr{slog.String("detail", l.replaceAddressesWithNames(text))}
 	if level == slog.LevelWarn {
 		if !l.warningRate.Allow(level, time.Now()) {
 			l.skippedWarnings.Add(1)
