@@ -118,9 +118,7 @@ func (s *step) awaitValues(begun time.Time) {
 // probeCommands checks that the main commands succeed in a cluster without faults.
 func (s *step) probeCommands() {
 	const check = "commands work without faults"
-	// The next rotation would hide the epochs that an interrupted rotation has left. If only the last keeper holds such
-	// an epoch, that keeper first waits for each other keeper.
-	s.awaitSingleEpoch(recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime)
+	s.awaitSingleEpoch() // the next rotation would hide the epochs that an interrupted rotation has left
 	s.awaitPromise(check, recoveryTime, s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {
@@ -134,11 +132,13 @@ func (s *step) probeCommands() {
 		s.failf("event works without faults", "got %v", r)
 	}
 	s.awaitPromise("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
-	s.awaitSingleEpoch(recoveryTime)
+	s.awaitSingleEpoch()
 }
 
-// awaitSingleEpoch waits until no member holds an old epoch.
-func (s *step) awaitSingleEpoch(limit time.Duration) {
+// awaitSingleEpoch waits until no member holds an old epoch. If only the last keeper holds one, that keeper first waits
+// for each other keeper.
+func (s *step) awaitSingleEpoch() {
+	limit := recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime
 	s.awaitPromise("old epochs are removed", limit, func() error { return s.verifyEpoch(s.members, true) })
 }
 
