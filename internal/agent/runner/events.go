@@ -122,11 +122,9 @@ func (r *Runner) runQuery(m *link.Query) error {
 		return nil
 	}
 	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
-	// timeout that the client signed.
-	deadline := r.verifier.now().Add(q.Timeout)
-	if requested := time.UnixMilli(m.Deadline); requested.Before(deadline) {
-		deadline = requested
-	}
+	// timeout that the client signed. The deadline is relative to now, so that it follows the monotonic clock.
+	now := r.verifier.now()
+	deadline := now.Add(min(q.Timeout, time.UnixMilli(m.Deadline).Sub(now)))
 	r.dispatchEvent(handler.Event{
 		Kind:      handler.KindQuery,
 		Name:      q.Name,

@@ -110,3 +110,19 @@ func (s *step) finishRotationWithClocksAhead() {
 	p.endPeriod()
 	s.recoverCluster()
 }
+
+// correctClocksInQuery sets all clocks back while a handler is too slow for a query. The end of a query is no fault of
+// the handler, so `status` must not warn.
+func (s *step) correctClocksInQuery() {
+	s.foundCluster(plainTraits(3, 1))
+	h, t := s.members[0], s.newTask(0)
+	t.slowHost = h
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), time.Minute)
+	s.users.Go(func() { s.askAgent(h, "query", "--timeout=3s", "ask", t.payload) })
+	h.awaitNextRun()
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	time.Sleep(detectionTime)
+	s.recoverCluster()
+}

@@ -23,6 +23,7 @@ var stories = map[string]func(*step){
 	"set-with-two-keepers":   (*step).setAfterClocksWereAhead,
 	"eviction-in-a-run":      (*step).evictClientInRun,
 	"replaced-run":           (*step).cutPowerInReplacedRun,
+	"clock-jump-in-query":    (*step).correctClocksInQuery,
 	"replaced-event":         (*step).replaceEvent,
 
 	"one-public-host":         (*step).restartOnlyPublicHost,
@@ -69,5 +70,5 @@ const (
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
 	furtherSeeds = "1-4,6,7,9-13,20,23,28,39,43,59,71,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461," +
 		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477,20503,21455," +
-		"31022,31029,32082,33320,35181,35366,37015,37024,37058,39456,39675,39726,39755"
+		"31022,31029,32082,33320,35181,35366,37015,37024,37058,39456,39675,39726,39755,43093,43509,43973"
 )
