@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"strings"
 	"sync"
 	"time"
@@ -98,9 +98,9 @@ func trimMemory(ctx context.Context) {
 
 // allocatedBytes returns the total number of heap bytes that this process has allocated.
 func allocatedBytes() uint64 {
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(samples)
-	return samples[0].Value.Uint64()
+	var stats runtime.MemStats // runtime/metrics would keep its own tables in memory
+	runtime.ReadMemStats(&stats)
+	return stats.TotalAlloc
 }
 
 // dropPages releases pages of the executable, which the kernel reloads from the file on demand. The kernel

@@ -175,7 +175,7 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 func (t *Transport) sealAndWrite(
 	p *session, sender *seal.Sender, to netip.AddrPort, kind wire.PacketType, payload []byte,
 ) error {
-	datagram, err := sender.Seal(make([]byte, 0, wire.MaxDatagram), kind, payload)
+	datagram, err := sender.Seal(nil, kind, payload)
 	if err != nil {
 		return err
 	}
