@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -19,16 +20,15 @@ const (
 	// maxHistory limits the user events and, separately, the member records in the history. Both together fit
 	// into maxBatchSize.
 	maxHistory = 1000
-
-	// historyBlockSize is the number of bytes of the encoded events that share one allocation.
-	historyBlockSize = 8 << 10
 )
 
 // history holds shortened records of recent user events, and of members that failed, left or returned. The two lists
 // are separate, so that a burst of events does not remove the failure of a host. Each list is oldest first.
 type history struct {
-	events  [][]byte // encoded, because 1,000 decoded records would fragment the heap
-	block   []byte   // unused rest of the allocation that holds the latest events
+	// events holds the encoded records, each after its length. Separate allocations would fragment the heap.
+	events     []byte
+	eventCount int
+
 	members []*secgossipv1.EventRecord
 	changes uint64 // number of records added so far
 }
@@ -53,33 +53,35 @@ func (h *history) addRecord(record *secgossipv1.EventRecord) {
 		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave ||
 			kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
 			short := &secgossipv1.MemberEvent{Type: string(kind), Members: []*secgossipv1.Member{{Name: m.GetName()}}}
-			h.members = appendToHistory(h.members, &secgossipv1.EventRecord{
-				Seen: record.GetSeen(), Kind: &secgossipv1.EventRecord_Member{Member: short},
-			})
-			h.changes++
+			h.addMember(&secgossipv1.EventRecord{Seen: record.GetSeen(), Kind: &secgossipv1.EventRecord_Member{Member: short}})
 		}
 	}
 }
 
-// addEvent encodes a record next to the previous events. Separate allocations would lie scattered among short-lived
-// objects, and keep several times their size in memory.
+// addEvent appends the record of a user event, and drops the oldest event of a full history.
 func (h *history) addEvent(record *secgossipv1.EventRecord) {
-	if size := proto.Size(record); size > cap(h.block) {
-		h.block = make([]byte, 0, max(historyBlockSize, size))
+	encoded, err := proto.Marshal(record)
+	if err != nil {
+		return
 	}
-	if encoded, err := (proto.MarshalOptions{}).MarshalAppend(h.block, record); err == nil {
-		h.events, h.block = appendToHistory(h.events, encoded), encoded[len(encoded):]
-		h.changes++
+	h.events = protowire.AppendBytes(h.events, encoded)
+	if h.eventCount < maxHistory {
+		h.eventCount++
+	} else {
+		_, size := protowire.ConsumeBytes(h.events)
+		h.events = h.events[size:]
 	}
+	h.changes++
 }
 
-// appendToHistory appends an item, and drops the oldest item of a full list.
-func appendToHistory[T any](list []T, item T) []T {
-	if len(list) == maxHistory {
-		clear(list[:1]) // lets the garbage collector free the item
-		list = list[1:]
+// addMember appends the record of a member, and drops the oldest such record of a full history.
+func (h *history) addMember(record *secgossipv1.EventRecord) {
+	if len(h.members) == maxHistory {
+		h.members[0] = nil // lets the garbage collector free the record
+		h.members = h.members[1:]
 	}
-	return append(list, item)
+	h.members = append(h.members, record)
+	h.changes++
 }
 
 // isAbsent reports whether the latest record of a member is a failure or a leave.
@@ -95,7 +97,9 @@ func (h *history) isAbsent(name string) bool {
 // listRecords returns the records that are younger than historyRetention and match filters, oldest first.
 func (h *history) listRecords(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
 	all := slices.Clone(h.members)
-	for _, encoded := range h.events {
+	for rest := h.events; len(rest) > 0; {
+		encoded, size := protowire.ConsumeBytes(rest)
+		rest = rest[size:]
 		if record := new(secgossipv1.EventRecord); proto.Unmarshal(encoded, record) == nil {
 			all = append(all, record)
 		}

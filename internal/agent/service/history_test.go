@@ -2,6 +2,7 @@ package service
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -44,13 +45,13 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	expect(nil, "member-failed web-2", "deployv1", "large", "member-join web-2")
 	expect([]handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, "deployv1")
 
-	for range 2 * maxHistory {
-		restarted.PublishUserEvent(now, secgossip.Event{Name: "burst"})
+	var burst []string
+	for i := range 3 * maxHistory {
+		burst = append(burst, strconv.Itoa(i))
+		restarted.PublishUserEvent(now, secgossip.Event{Name: burst[i]})
 	}
 	expect([]handler.Filter{{Kind: handler.KindMemberFailed}}, "member-failed web-2")
-	if got := len(restarted.history.events); got != maxHistory {
-		t.Errorf("got %d events after a burst, want %d", got, maxHistory)
-	}
+	expect([]handler.Filter{{Kind: handler.KindUser}}, burst[2*maxHistory:]...)
 }
 
 func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
