@@ -96,7 +96,7 @@ func (b *Bus) repairLoop() {
 				b.counts.summariesDropped.Add(1)
 				continue
 			}
-			b.answerSummary(*t)
+			b.answerSummary(t)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (b *Bus) askForMissingEvents() {
 	}
 }
 
-func (b *Bus) answerSummary(t summaryPacket) {
+func (b *Bus) answerSummary(t *summaryPacket) {
 	items, lacking := b.eventsLackedBy(t.summary, maxRepairBytes, minRepairAge)
 	if len(items) > 0 {
 		b.config.Relay.ReportLoss()

@@ -105,7 +105,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 		case authority.Class == "root" && m.config.Trust.IsRootChanging(): // already being replaced
 		case authority.Class == "root":
 			all = append(all, problem.RootEnds.New(formatExpiry(authority.NotAfter, now)))
-		case m.isGone(authority.Name):
+		case m.findGoneMembers()[string(authority.Name)]:
 		default:
 			issuers = append(issuers,
 				fmt.Sprintf("that of %s %s", authority.Name, formatExpiry(authority.NotAfter, now)))
@@ -115,14 +115,6 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 		all = append(all, problem.IssuersEnd.New(joinTruncated(issuers)))
 	}
 	return all
-}
-
-// isGone reports whether a member has left for good or was evicted. Such a member needs no repair.
-func (m *Monitor) isGone(name pki.Name) bool {
-	return slices.ContainsFunc(m.config.Members.All(), func(member members.Member) bool {
-		isGone := member.State == members.StateGone || member.Status == members.StatusEvicted
-		return isGone && member.Name == string(name)
-	})
 }
 
 func formatExpiry(end, now time.Time) string {

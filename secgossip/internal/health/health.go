@@ -172,18 +172,24 @@ func (m *Monitor) mergeWithRemote(found []problem.Problem) []problem.Problem {
 	return problems.Merge(string(m.config.Name), own, m.listRemoteProblems())
 }
 
-// listRemoteProblems returns the problems that other hosts report. It omits the hosts that have left for good, whose
-// last reports are still valid.
+// listRemoteProblems returns the problems that other hosts report. It omits the hosts that are gone, whose last reports
+// are still valid.
 func (m *Monitor) listRemoteProblems() []problem.Problem {
-	isGone := make(map[string]bool)
-	for _, member := range m.config.Members.All() {
-		if member.State == members.StateGone {
-			isGone[member.Name] = true
-		}
-	}
+	isGone := m.findGoneMembers()
 	return slices.DeleteFunc(m.config.Exchange.RemoteProblems(), func(p problem.Problem) bool {
 		return isGone[p.Nodes[0]]
 	})
+}
+
+// findGoneMembers returns the members that have left for good or were evicted. Such a member needs no repair.
+func (m *Monitor) findGoneMembers() map[string]bool {
+	isGone := make(map[string]bool)
+	for _, member := range m.config.Members.All() {
+		if member.State == members.StateGone || member.Status == members.StatusEvicted {
+			isGone[member.Name] = true
+		}
+	}
+	return isGone
 }
 
 // LegacyProblemInfo returns the next step and the cause of each problem, keyed by its text, for clients that do not
