@@ -17,9 +17,6 @@ const (
 	valueTime = 30 * time.Second
 	// recoveryTime is the time after the last fault within which all promises hold.
 	recoveryTime = 90 * time.Second
-	// natPairTime is the further time for two members behind NAT to list each other as alive. They cannot dial each
-	// other, so after missed gossip they wait for a push/pull with a public member.
-	natPairTime = 90 * time.Second
 	// takeoverTime is how long a keeper waits for another keeper to do due work, plus the interval of its checks.
 	takeoverTime = 65 * time.Second
 	// patience limits how long a run continues after a promise was late.
@@ -72,11 +69,7 @@ func (s *step) recoverCluster() {
 	s.awaitValues(begun)
 	s.settleReleases()
 	if !isQuick {
-		limit := rest()
-		if len(s.membersWhere(func(h *host) bool { return h.IsBehindNAT })) > 1 {
-			limit += natPairTime
-		}
-		s.awaitPromise("members are alive", limit, s.verifyAllMembers)
+		s.awaitPromise("members are alive", rest(), s.verifyAllMembers)
 		s.awaitPromise("revocations spread", rest(), s.verifyRevocations)
 	}
 	s.awaitPromise("accepted events run", rest(), s.verifyEvents)

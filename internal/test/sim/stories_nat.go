@@ -59,6 +59,21 @@ func (s *step) rebootOnlyPublicHost() {
 	s.recoverCluster()
 }
 
+// cutOffHostBehindNAT disconnects a host behind NAT until it lists all members as failed. The other member behind NAT
+// misses that report, and neither host can dial the other.
+func (s *step) cutOffHostBehindNAT() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[1]
+	h.IsBehindNAT, s.members[2].IsBehindNAT, s.traits.hasNAT = true, true, true
+	time.Sleep(saveTime)
+	h.isCutOff = true
+	s.applyNetworkRules()
+	time.Sleep(detectionTime)
+	h.isCutOff = false
+	s.applyNetworkRules()
+	s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
+}
+
 // removeEpochsWithNAT checks that a keeper removes old epochs, although it cannot dial one member. The operator takes
 // the steps of the first rotation. A kill interrupts the second rotation before its last step.
 func (s *step) removeEpochsWithNAT() {

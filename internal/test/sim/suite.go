@@ -29,6 +29,7 @@ var stories = map[string]func(*step){
 	"one-public-host":         (*step).restartOnlyPublicHost,
 	"public-host-reboots":     (*step).rebootOnlyPublicHost,
 	"old-epochs-with-nat":     (*step).removeEpochsWithNAT,
+	"cut-off-behind-nat":      (*step).cutOffHostBehindNAT,
 	"query-behind-nat":        (*step).askBehindNAT,
 	"tags-of-public-host":     (*step).changeTagsOfOnlyPublicHost,
 	"dead-join-address":       (*step).joinWithDeadAddress,

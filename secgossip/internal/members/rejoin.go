@@ -46,9 +46,10 @@ type Trust interface {
 	AddIssuer(certificate []byte, now time.Time) (added bool, err error)
 }
 
-// Claims knows the nodes whose new tags memberlist ignores.
+// Claims knows the nodes whose new tags or return memberlist ignores.
 type Claims interface {
 	TakeOvertaken() *guard.Peer
+	NewReturnRequest(p *guard.Peer) guard.Message
 }
 
 const (
@@ -263,7 +264,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	if before != StatusAlive && f.hasRecentPacket(p) {
 		// A node behind NAT accepts no connection, and does not dial a member that it lists as alive. So this node
 		// also asks for an alive message by packet.
-		request := []guard.Message{guard.NewAliveRequest(p.Name, f.config.Name)}
+		request := []guard.Message{f.claims.NewReturnRequest(p)}
 		f.members.transport.SendUntracked(p, guard.EncodePacket(request), nil)
 	}
 	err := f.reach(string(p.Name) + "/" + p.VirtualAddr.String())

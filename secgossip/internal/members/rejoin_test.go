@@ -65,6 +65,10 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 
 func (c *finderNode) TakeOvertaken() *guard.Peer { return nil }
 
+func (c *finderNode) NewReturnRequest(p *guard.Peer) guard.Message {
+	return guard.NewAliveRequest(p.Name, "a")
+}
+
 func (c *finderNode) setStatus(name pki.Name, status Status) {
 	c.list.states.storeStatus(string(name), status)
 }
