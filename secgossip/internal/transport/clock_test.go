@@ -146,6 +146,20 @@ func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 	})
 }
 
+// All clocks were set after this host had read them, so its cluster time is wrong.
+func TestOutdatedClusterTimeCostsOneDial(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.pair()
+		a.clusterAhead.Store(int64(time.Hour))
+		if _, err := a.Sync(t.Context(), b.address()); err == nil {
+			t.Error("a preamble an hour ahead is accepted")
+		}
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
+			t.Errorf("the second dial: %v", err)
+		}
+	})
+}
+
 // The dialler receives no reason, so the listener logs a warning. Replayed preambles cannot flood the log.
 func TestWarningAboutUntimelyPreamblesIsRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -12,16 +12,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// newPreamble returns a preamble for the node want, or for the endpoint if want is empty. If clock is not
-// nil, the preamble uses the listener's time, so that a host with a wrong clock accepts it. A listener that
-// reports a false time gains nothing, because the preamble is valid at no other node.
-func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *clockReading) wire.Preamble {
-	var now time.Time
+// estimateClock returns the probable time of the node want, so that a host with a wrong clock accepts a preamble. A
+// listener that reports a false time gains nothing, because the preamble is valid at no other node.
+//
+// Without a reading of that clock, refused dials alternate between the cluster time and this host's time. The cluster
+// time is wrong if most clocks were set since they were read.
+func (t *Transport) estimateClock(want pki.Name, clock *clockReading) time.Time {
 	if clock != nil {
-		now = clock.clockNow(t.uptime())
-	} else {
-		now = t.parts.Clock.Cluster()
+		return clock.clockNow(t.uptime())
 	}
+	if p := t.sessions.get(want); p != nil && p.refusedGuesses.Load()%2 == 1 {
+		return t.config.Now()
+	}
+	return t.parts.Clock.Cluster()
+}
+
+// newPreamble returns a preamble with the time now for the node want, or for the endpoint if want is empty.
+func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, now time.Time) wire.Preamble {
 	target := wire.EndpointTarget(endpoint)
 	if want != "" {
 		target = wire.NodeTarget(string(want))

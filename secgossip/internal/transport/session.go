@@ -39,6 +39,7 @@ type session struct {
 	lastDialFailure atomic.Int64 // in ns since Transport.startTime; 0: the last dial succeeded
 
 	connects        atomic.Uint32     // number of TCP connections that this node has opened to the peer
+	refusedGuesses  atomic.Uint32     // number of refused preambles that had no reading of the peer's clock
 	isReversing     atomic.Bool       // this node is dialling the peer at the peer's request
 	reversedStreams chan openedStream // streams that the peer has dialled at this node's request
 
