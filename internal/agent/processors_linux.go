@@ -19,14 +19,17 @@ const (
 	maxIdleLoad = loadInterval / 10
 )
 
-// adaptProcessors limits this process to one processor while it is idle, until ctx ends. With more processors, Go wakes
-// a second thread for each timer and packet, which costs a sixth of the idle processor time. The variable GOMAXPROCS
-// turns this limit off. usedTime returns the processor time of the process.
+// adaptProcessors limits this process to one processor unless it is busy, until ctx ends. The variable GOMAXPROCS turns
+// this limit off. usedTime returns the processor time of the process.
+//
+// With more processors, Go wakes a second thread for each timer and packet, which costs a sixth of the idle processor
+// time. Each processor also allocates from its own pages, so the state of the startup would fragment the heap.
 func adaptProcessors(ctx context.Context, usedTime func() time.Duration) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return
 	}
 	defer runtime.SetDefaultGOMAXPROCS()
+	runtime.GOMAXPROCS(1)
 	for before := usedTime(); retry.Sleep(ctx, loadInterval); {
 		now := usedTime()
 		if now-before > maxIdleLoad {

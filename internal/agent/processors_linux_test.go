@@ -22,6 +22,9 @@ func TestOnlyAnIdleProcessIsLimitedToOneProcessor(t *testing.T) {
 		defer stop()
 		var used atomic.Int64
 		go adaptProcessors(ctx, func() time.Duration { return time.Duration(used.Load()) })
+		if synctest.Wait(); runtime.GOMAXPROCS(0) != 1 {
+			t.Errorf("at the start: got %d processors, want 1", runtime.GOMAXPROCS(0))
+		}
 		for _, step := range []struct {
 			load time.Duration
 			want int

@@ -124,7 +124,8 @@ func networkMain() {
 	if len(os.Args) != 2 || os.Args[0] != networkName {
 		return
 	}
-	netprocess.SpeedUpStart()
+	startAdaptingProcessors()
+	netprocess.PostponeFirstCollection()
 	// Without this, the process would be named "exe" after /proc/self/exe.
 	_ = os.WriteFile("/proc/self/comm", []byte(networkComm), 0) // a failure only affects the name
 	// This thread drops the privileges, so it must live as long as the process.

@@ -4,3 +4,6 @@ package agent
 
 // startTrimming does nothing on this platform.
 func startTrimming() (stop func()) { return func() {} }
+
+// startAdaptingProcessors does nothing on this platform.
+func startAdaptingProcessors() (stop func()) { return func() {} }
