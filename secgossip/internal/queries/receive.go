@@ -25,7 +25,7 @@ const (
 
 	// incomingQueueSize is the maximum number of decrypted queries and replies that wait for verification. A
 	// full queue is 300 ms of work, at 0.15 ms each.
-	incomingQueueSize = 2048
+	incomingQueueSize = 2000
 
 	// tickInterval is the interval at which replies are resent and ended queries are removed.
 	tickInterval = 100 * time.Millisecond
