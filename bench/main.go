@@ -98,7 +98,7 @@ var parts = []part{
 	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0, false}}},
 	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 1, true}}},
 	{"commands", []trial{
-		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 11, false},
+		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 41, false},
 		{[]setup{{agents: 3}}, commands, 201, false},
 	}},
 	{"stored", []trial{{
