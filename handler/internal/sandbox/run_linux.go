@@ -115,8 +115,8 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 				return Result{ExitCode: -1, Err: err}
 			}
 		}
+		hasBegun.Store(true)                                 // first, because the program may run before Write returns
 		_, sendErr = pipes.control.agentEnd.Write([]byte{0}) // ends awaitStart in the shim
-		hasBegun.Store(sendErr == nil)
 	}
 
 	stdout, stderr := outputCollector{maxWhole: s.run.MaxStdout}, outputCollector{}
