@@ -52,8 +52,7 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		ownMounts bool
 		err       error
 	}
-	started := make(chan outcome, 1)
-	exited := make(chan error, 1)
+	started, exited := make(chan outcome, 1), make(chan struct{})
 	go func() {
 		// The kernel sends Pdeathsig when this thread ends, so the thread must live as long as the network process.
 		runtime.LockOSThread()
@@ -87,8 +86,8 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		}
 		started <- result
 		if result.err == nil {
-			_, err := result.proc.Wait()
-			exited <- err
+			// A wait for the process would block the only processor for up to 20 ms, until the runtime takes it back.
+			<-exited
 		}
 	}()
 	begun := <-started // waits only for the fork and exec
@@ -96,9 +95,14 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		parentEnd.Close()
 		return nil, begun.err
 	}
-	return &runner.Network{Pipe: parentEnd, ExitCh: exited, OwnMounts: begun.ownMounts, Kill: func() {
-		_ = begun.proc.Kill() // the process may have exited
-	}}, nil
+	return &runner.Network{
+		Pipe: parentEnd, OwnMounts: begun.ownMounts,
+		Wait: func() {
+			_, _ = begun.proc.Wait() // the process may have been reaped as an orphan
+			close(exited)
+		},
+		Kill: func() { _ = begun.proc.Kill() }, // the process may have exited
+	}, nil
 }
 
 // dropBoundingCapabilities empties the bounding set of this thread if possible, and makes its capabilities inheritable,

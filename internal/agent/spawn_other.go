@@ -18,12 +18,12 @@ func networkMain() {}
 // spawn runs the code of the network process in a goroutine of this process.
 func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
 	parentEnd, childEnd := net.Pipe()
-	exited := make(chan error, 1)
+	exited := make(chan struct{})
 	go func() {
 		l := link.New(childEnd, link.Network)
 		netprocess.Run(l, log, func() {})
 		_ = l.Close() // the link has ended even if Close fails
-		exited <- nil
+		close(exited)
 	}()
-	return &runner.Network{Pipe: parentEnd, ExitCh: exited, Kill: func() { childEnd.Close() }}, nil
+	return &runner.Network{Pipe: parentEnd, Wait: func() { <-exited }, Kill: func() { childEnd.Close() }}, nil
 }

@@ -59,7 +59,7 @@ func startReloadable(t *testing.T, at homedir.Home) *process {
 	host := runner.Host{
 		CheckDescriptors: func(int) error { return nil },
 		Spawn: func(_, _ *os.File, _ io.Writer) (*runner.Network, error) {
-			return &runner.Network{Pipe: ours, ExitCh: exited, Kill: func() {}}, nil
+			return &runner.Network{Pipe: ours, Wait: func() { <-exited }, Kill: func() {}}, nil
 		},
 	}
 	go func() {

@@ -52,9 +52,14 @@ func (n *networkProcess) stopProcess() error {
 	// The runner removes the socket, because the network process may have lost write access to the folder.
 	defer os.Remove(n.stateDir.Socket())
 	_ = n.link.Close() // an error means that the other end is already closed
+	exited := make(chan struct{})
+	go func() {
+		n.Wait()
+		close(exited)
+	}()
 	for range 2 {
 		select {
-		case <-n.ExitCh:
+		case <-exited:
 			return nil
 		case <-time.After(link.CloseTimeout):
 			n.Kill()

@@ -50,9 +50,9 @@ type Host struct {
 
 // Network is the network process that Spawn has started.
 type Network struct {
-	Pipe   link.Pipe
-	ExitCh <-chan error // receives one value when the process has exited
-	Kill   func()
+	Pipe link.Pipe
+	Wait func() // returns when the process has exited; call it once
+	Kill func()
 
 	OwnMounts bool // the process has its own mount namespace
 }
