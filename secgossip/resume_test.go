@@ -26,6 +26,11 @@ func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
 		operator := c.client("operator", "admin")
 		fired := operator.fireTicks(d, nil, 3, time.Second)
 		before := d.node.localRecord.Boot()
+		time.Sleep(20 * time.Second) // a host that no member has dialled asks for one packet by TCP, to test its port
+		carried := make(map[*host]uint64)
+		for _, h := range all {
+			carried[h] = h.node.transport.Counters()["packets_carried"]
+		}
 
 		isCorrected.Store(true)
 		fired = operator.fireTicks(d, fired, 5, 300*time.Millisecond)
@@ -46,7 +51,7 @@ func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
 			if failures, problems := h.failures(), h.node.ListProblems(); failures != "" || len(problems) > 0 {
 				t.Errorf("%s has the failures %q and the problems %v, want none", h.name, failures, problems)
 			}
-			if got := h.node.transport.Counters()["packets_carried"]; got != 0 {
+			if got := h.node.transport.Counters()["packets_carried"] - carried[h]; got != 0 {
 				t.Errorf("%s has sent %d packets by TCP, want none: UDP must work with the new keys", h.name, got)
 			}
 		}

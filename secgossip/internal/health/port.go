@@ -45,7 +45,7 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	p.lastCheck = now
 	switch {
 	case p.peersSince.IsZero():
-	case stream.After(p.lastCall) && now.Sub(stream) < maxStreamSilence:
+	case !stream.Before(p.lastCall) && now.Sub(stream) < maxStreamSilence:
 		p.calls = 0
 	case now.Sub(p.peersSince) < checkInterval, p.calls >= minUnansweredCallbacks && now.Sub(p.lastCall) < time.Minute:
 	default:
