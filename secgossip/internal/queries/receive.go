@@ -24,7 +24,7 @@ const (
 	maxAcceptedPerClient = maxAccepted / 2
 
 	// incomingQueueSize is the maximum number of decrypted queries and replies that wait for verification. A
-	// full queue is 300 ms of work, at 0.15 ms each.
+	// full queue is 300 ms of work, at 0.15 ms each. It fits into 16 KiB.
 	incomingQueueSize = 2000
 
 	// tickInterval is the interval at which replies are resent and ended queries are removed.
