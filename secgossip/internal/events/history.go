@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -116,25 +118,29 @@ func (b *Bus) historyCutoff() time.Time {
 var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 
 // catchUp fetches the events that were fired since the last run of this node. It reads the logs of first and
-// of further random members.
+// of further random members. It lists the members again after each log, because first may be the only known member yet.
 func (b *Bus) catchUp(first *guard.Peer) {
-	read, asked := 0, map[string]bool{string(b.config.Name): true}
-	for _, from := range append([]*guard.Peer{first}, b.config.Members.RandomPeers(wire.MaxRecords)...) {
-		if asked[string(from.Name)] || !from.Record.Version().HasFeature(wire.History) {
-			continue
+	read, asked := 0, make(map[pki.Name]bool)
+	for read < catchUpSources && len(asked) < 2*catchUpSources && b.ctx.Err() == nil {
+		members := append([]*guard.Peer{first}, b.config.Members.RandomPeers(wire.MaxRecords)...)
+		i := slices.IndexFunc(members, func(p *guard.Peer) bool {
+			// Events are held back meanwhile, so a further log is not worth the timeout of a dial.
+			return !asked[p.Name] && p.Name != b.config.Name && p.Record.Version().HasFeature(wire.History) &&
+				(read == 0 || b.transport.AcceptsConnections(p))
+		})
+		if i < 0 {
+			break
 		}
-		asked[string(from.Name)] = true
+		from := members[i]
+		asked[from.Name] = true
 		if err := b.readHistory(from, b.missedSince, fullHintRange[0], fullHintRange[1]); err != nil {
 			b.logger.Debug("cannot read the event log of a member",
 				slog.String("node", string(from.Name)), slog.Any("error", err))
 		} else {
 			read++
 		}
-		if read == catchUpSources || len(asked) > 2*catchUpSources || b.ctx.Err() != nil {
-			break
-		}
 	}
-	if read > 0 || len(asked) == 1 { // done if a log was read, or if no member can send its log
+	if read > 0 || len(asked) == 0 && b.ctx.Err() == nil { // done if a log was read, or if no member can send its log
 		b.needsCatchUp.Store(false)
 		b.SaveSoon()
 	}

@@ -49,6 +49,13 @@ func (s *session) isPortOpen() bool {
 	return s.port.hasAccepted.Load() || !s.peer.Load().Record.Version().HasFeature(wire.PortCheck)
 }
 
+// AcceptsConnections reports whether a connection to this run of a member has succeeded. A member behind NAT accepts
+// none.
+func (t *Transport) AcceptsConnections(member *guard.Peer) bool {
+	p := t.sessions.get(member.Name)
+	return p != nil && p.isPortOpen()
+}
+
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.
 func (t *Transport) startPortCheck(peer *guard.Peer) {
 	p := t.sessions.get(peer.Name)
