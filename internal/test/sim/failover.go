@@ -132,12 +132,10 @@ func (s *step) switchOffEachHost() {
 func (s *step) cutOffFirstAgent() {
 	c, h := s.foundWithLaptop(), s.members[0]
 	p := s.beginPeriod(isolated, h)
-	h.isCutOff = true
-	s.applyNetworkRules()
-	time.Sleep(2 * detectionTime)
-	s.wantOnOtherHosts(s.deployRelease(c, anyAgent, s.newRelease(bySet, 0)), h)
-	h.isCutOff = false
-	s.applyNetworkRules()
+	s.cutOffDuring(h, func() {
+		time.Sleep(2 * detectionTime)
+		s.wantOnOtherHosts(s.deployRelease(c, anyAgent, s.newRelease(bySet, 0)), h)
+	})
 	p.endPeriod()
 	s.recoverCluster()
 }

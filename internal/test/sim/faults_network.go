@@ -41,6 +41,15 @@ func (s *step) isolateHost() {
 	changeNetwork(s, h, &h.isCutOff, true, isolated, "no network")
 }
 
+// cutOffDuring disconnects a host until f returns.
+func (s *step) cutOffDuring(h *host, f func()) {
+	h.isCutOff = true
+	s.applyNetworkRules()
+	f()
+	h.isCutOff = false
+	s.applyNetworkRules()
+}
+
 func (s *step) blockOneWay() {
 	h := s.pickHost()
 	from := pick(s, s.membersWhere(func(other *host) bool { return other != h })...)

@@ -11,6 +11,8 @@ const (
 	// reunionTime is the time after the last fault within which members list each other as alive and use one epoch.
 	// It applies in a good network, unless a clock was wrong, weeks have passed or a host is starved.
 	reunionTime = 10 * time.Second
+	// joinPause is the longest time between two attempts of a new host to join, with the default retry-interval.
+	joinPause = 19 * time.Second
 	// starvedTime is how long a host counts as short of processor time after a pause. It then rejoins only every 20 s.
 	starvedTime = time.Minute
 	// valueTime is the time after the last fault within which each host completes each value, or `status` names it.
@@ -82,7 +84,11 @@ func (s *step) recoverCluster() {
 
 // awaitReunion checks that the members find each other within reunionTime, and share their revocations as quickly.
 func (s *step) awaitReunion() {
-	s.awaitPromise("members reunite quickly", reunionTime, func() error {
+	limit := reunionTime
+	if len(s.membersWhere(func(h *host) bool { return h.joinedAt.IsZero() })) > 0 {
+		limit += joinPause
+	}
+	s.awaitPromise("members reunite quickly", limit, func() error {
 		if err := s.verifyAllMembers(); err != nil {
 			return err
 		}

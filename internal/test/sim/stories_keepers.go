@@ -96,12 +96,10 @@ func (s *step) isolateForFiveWeeks() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
 	p := s.beginPeriod(isolated, h)
-	h.isCutOff = true
-	s.applyNetworkRules()
-	time.Sleep(5 * detectionTime) // the 30 days until the host forgets a member begin at its failure
-	s.passWeeks(4)
-	h.isCutOff = false
-	s.applyNetworkRules()
+	s.cutOffDuring(h, func() {
+		time.Sleep(5 * detectionTime) // the 30 days until the host forgets a member begin at its failure
+		s.passWeeks(4)
+	})
 	p.endPeriod()
 	s.recoverCluster()
 }

@@ -66,12 +66,27 @@ func (s *step) cutOffHostBehindNAT() {
 	h := s.members[1]
 	h.IsBehindNAT, s.members[2].IsBehindNAT, s.traits.hasNAT = true, true, true
 	time.Sleep(saveTime)
-	h.isCutOff = true
-	s.applyNetworkRules()
-	time.Sleep(detectionTime)
-	h.isCutOff = false
-	s.applyNetworkRules()
+	s.cutOffDuring(h, func() { time.Sleep(detectionTime) })
 	s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
+}
+
+// missTagsBehindNAT disconnects a host behind NAT briefly, while another such host changes its tags. Most members are
+// behind NAT, so the push/pull with a random member usually fails.
+func (s *step) missTagsBehindNAT() {
+	s.foundCluster(plainTraits(6, 1))
+	for _, h := range s.members[1:] {
+		h.stopAgent(syscall.SIGTERM)
+		h.IsBehindNAT, s.traits.hasNAT = true, true
+		h.startAgent()
+	}
+	for _, h := range s.members[2:] {
+		time.Sleep(starvedTime)
+		s.cutOffDuring(h, func() {
+			s.changeTagsOf(s.members[1])
+			time.Sleep(3 * time.Second)
+		})
+		s.awaitPromise("members are alive", recoveryTime, s.verifyAllMembers)
+	}
 }
 
 // removeEpochsWithNAT checks that a keeper removes old epochs, although it cannot dial one member. The operator takes

@@ -30,6 +30,7 @@ var stories = map[string]func(*step){
 	"public-host-reboots":     (*step).rebootOnlyPublicHost,
 	"old-epochs-with-nat":     (*step).removeEpochsWithNAT,
 	"cut-off-behind-nat":      (*step).cutOffHostBehindNAT,
+	"tags-behind-nat":         (*step).missTagsBehindNAT,
 	"query-behind-nat":        (*step).askBehindNAT,
 	"tags-of-public-host":     (*step).changeTagsOfOnlyPublicHost,
 	"dead-join-address":       (*step).joinWithDeadAddress,
@@ -71,5 +72,6 @@ const (
 	// furtherSeeds lists the seeds that the flag -all adds to the fixed suite.
 	furtherSeeds = "1-4,6,7,9-13,20,23,28,39,43,59,71,79,86,104,105,108,113,123,126,130-133,145,171,208,212,223,461," +
 		"530,2017,4008,4050,5013,5070,5094,5371,5423,6075,6477,20503,21455," +
-		"31022,31029,32082,33320,35181,35366,37015,37024,37058,39456,39675,39726,39755,43093,43509,43973"
+		"31022,31029,32082,33320,35181,35366,37015,37024,37058,39456,39675,39726,39755,43093,43509,43973," +
+		"46020,46115,46172"
 )

@@ -6,6 +6,8 @@ import (
 	"log"
 	"log/slog"
 	"math"
+	"math/bits"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -21,6 +23,8 @@ type Detector struct {
 	ctx        context.Context // canceled when the node closes
 	list       *memberlist.Memberlist
 	leaveGuard leaveGuard
+
+	lastPushPull atomic.Pointer[time.Time] // when the last push/pull began, or when memberlist started
 }
 
 // delegateProtocol is the delegate protocol version that memberlist advertises.
@@ -49,6 +53,7 @@ func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bo
 	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = delegateProtocol,
 		delegateProtocol, delegateProtocol
 	s.Logger = log.New(newLogWriter(d), "", 0)
+	d.lastPushPull.Store(new(time.Now()))
 	d.list, err = memberlist.Create(s)
 	return err
 }
@@ -57,6 +62,14 @@ func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bo
 func (d *Detector) PushPull(address string) error {
 	_, err := d.list.Join([]string{address})
 	return err
+}
+
+// IsPushPullOverdue reports whether the periodic push/pull of memberlist has failed, and no member has started one
+// either. memberlist chooses a random member for it, which may be behind NAT.
+func (d *Detector) IsPushPullOverdue() bool {
+	// memberlist adds one interval for each doubling of the cluster above 32 members.
+	intervals := max(1, bits.Len(uint(max(1, d.members.Count())-1))-4)
+	return time.Since(*d.lastPushPull.Load()) > time.Duration(intervals)*d.settings.PushPullInterval*3/2
 }
 
 // Announce broadcasts a new alive message with the current record and tags of this node. It waits at most

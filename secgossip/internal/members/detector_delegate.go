@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -27,9 +28,12 @@ func (d *Detector) NotifyMsg([]byte) {}
 // GetBroadcasts implements memberlist.Delegate.
 func (d *Detector) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState implements memberlist.Delegate. It returns nil, because members exchange all other state in the
-// sync at the start of a stream.
-func (d *Detector) LocalState(bool) []byte { return nil }
+// LocalState implements memberlist.Delegate, and is called in each push/pull. It returns nil, because members exchange
+// all other state in the sync at the start of a stream.
+func (d *Detector) LocalState(bool) []byte {
+	d.lastPushPull.Store(new(time.Now()))
+	return nil
+}
 
 // MergeRemoteState implements memberlist.Delegate.
 func (d *Detector) MergeRemoteState([]byte, bool) {}

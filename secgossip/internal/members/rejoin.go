@@ -24,7 +24,7 @@ type Finder struct {
 	members *List
 	trust   Trust
 	claims  Claims
-	reach   func(address string) error // runs a memberlist push/pull with the node at address
+	states  StateExchange
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see sampleFormerAddresses
 	attemptSlots    chan struct{}    // semaphore for concurrent join attempts
@@ -50,6 +50,12 @@ type Trust interface {
 type Claims interface {
 	TakeOvertaken() *guard.Peer
 	NewReturnRequest(p *guard.Peer) guard.Message
+}
+
+// StateExchange exchanges the states of all members with one node. A Detector is a StateExchange.
+type StateExchange interface {
+	PushPull(address string) error
+	IsPushPullOverdue() bool
 }
 
 const (
@@ -79,9 +85,9 @@ const (
 )
 
 // NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
-func NewFinder(members *List, trust Trust, claims Claims, reach func(address string) error) *Finder {
+func NewFinder(members *List, trust Trust, claims Claims, states StateExchange) *Finder {
 	return &Finder{
-		config: &members.config, members: members, trust: trust, claims: claims, reach: reach,
+		config: &members.config, members: members, trust: trust, claims: claims, states: states,
 		attemptSlots: make(chan struct{}, maxConcurrentRejoins),
 	}
 }
@@ -118,6 +124,9 @@ func (f *Finder) Run(ctx context.Context) {
 			}
 			omitted = 0
 			if p := f.claims.TakeOvertaken(); p != nil && f.members.Status(p.Name) == StatusAlive {
+				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
+			}
+			if p := f.nextDiallable(); p != nil {
 				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
 			}
 			to := f.nextAbsent()
@@ -195,6 +204,21 @@ func (f *Finder) nextAbsent() *guard.Peer {
 	return absent[0]
 }
 
+// nextDiallable returns a random member that accepts connections if a push/pull is overdue, and otherwise nil. Only a
+// push/pull replaces lost gossip about a member.
+func (f *Finder) nextDiallable() *guard.Peer {
+	if !f.states.IsPushPullOverdue() {
+		return nil
+	}
+	diallable := slices.DeleteFunc(slices.Clone(f.members.Peers()), func(p *guard.Peer) bool {
+		return !f.members.transport.AcceptsConnections(p)
+	})
+	if len(diallable) == 0 {
+		return nil
+	}
+	return diallable[rand.IntN(len(diallable))]
+}
+
 func (f *Finder) hasRecentPacket(p *guard.Peer) bool {
 	quiet, ok := f.members.transport.IdleTime(p)
 	return ok && quiet < recentPacketAge
@@ -267,7 +291,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 		request := []guard.Message{f.claims.NewReturnRequest(p)}
 		f.members.transport.SendUntracked(p, guard.EncodePacket(request), nil)
 	}
-	err := f.reach(string(p.Name) + "/" + p.VirtualAddr.String())
+	err := f.states.PushPull(string(p.Name) + "/" + p.VirtualAddr.String())
 	if err == nil {
 		if before != StatusAlive {
 			f.config.Logger.Debug("node is reachable again", slog.String("node", string(p.Name)))
@@ -288,7 +312,7 @@ func (f *Finder) joinThroughAny(addresses []netip.AddrPort) bool {
 		if f.isLiveEndpoint(endpoint) {
 			continue
 		}
-		if before := f.members.Count(); f.reach(endpoint.String()) == nil && f.members.Count() > before {
+		if before := f.members.Count(); f.states.PushPull(endpoint.String()) == nil && f.members.Count() > before {
 			f.config.Logger.Info("a member answered at a former address", slog.String("address", endpoint.String()))
 			return true
 		}

@@ -60,8 +60,10 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 	})
 	c.list.ExpectKnownNodes()
 	c.setStatus("a", StatusAlive)
-	return NewFinder(c.list, c, c, c.reach), c
+	return NewFinder(c.list, c, c, c), c
 }
+
+func (c *finderNode) IsPushPullOverdue() bool { return false }
 
 func (c *finderNode) TakeOvertaken() *guard.Peer { return nil }
 
@@ -310,7 +312,7 @@ func TestRecordsOfAnotherClusterAreRefused(t *testing.T) {
 	}
 }
 
-func (c *finderNode) reach(address string) error {
+func (c *finderNode) PushPull(address string) error {
 	time.Sleep(c.dialDelay)
 	c.mu.Lock()
 	defer c.mu.Unlock()
