@@ -24,12 +24,36 @@ func permitOnly(calls int64) func(Event) error {
 	}
 }
 
+// A slow disk may take seconds to record the start of a run.
+func TestClientThatIsRevokedDuringTheWriteOfAStartRunsNothing(t *testing.T) {
+	d, results := newDisk(t), make(chan Result, 1)
+	spec := everyEvent(script(t, "true"))
+	spec.Settings.Idempotent = true
+	var isEvicted atomic.Bool
+	d.afterAccept = func() { isEvicted.Store(true) }
+	config := d.config(spec, results)
+	config.Patient = true
+	config.Permit = func(Event) error {
+		if isEvicted.Load() {
+			return errEvicted
+		}
+		return nil
+	}
+	launch(t, config).Dispatch(oneEvent)
+	if got := receive(t, results); got.Started || !errors.Is(got.Err, errEvicted) {
+		t.Errorf("got the error %v and a started program: %t, want %v and no start", got.Err, got.Started, errEvicted)
+	}
+	if stored, _ := filepath.Glob(filepath.Join(config.UnfinishedDir, "*.json")); len(stored) > 0 {
+		t.Errorf("got the stored events %q, want none: a restart would run them", stored)
+	}
+}
+
 // Threat K22: a run that has begun continues, but gets no work done as root.
 func TestRunOfARevokedClientGetsNoAction(t *testing.T) {
 	skipIfShort(t)
 	ask := installAskProgram(t)
-	// Permit is called before the run, at the request, and when the turn of the action has come.
-	for permitted, want := range map[int64]bool{1: false, 2: false, 3: true} {
+	// Permit is called twice before the run, at the request, and when the turn of the action has come.
+	for permitted, want := range map[int64]bool{2: false, 3: false, 4: true} {
 		out := filepath.Join(folder(t), "ran")
 		spec := everyEvent(ask + " restart")
 		spec.Settings.Actions = map[string]string{"restart": "touch " + out}
@@ -67,7 +91,7 @@ func TestFailedValueOfARevokedClientIsNotRetried(t *testing.T) {
 	results, drops := make(chan Result, 10), make(chan error, 10)
 	spec := valueHandler(script(t, "exit 3"))
 	r := launch(t, Config{
-		Specs: []Spec{spec}, Permit: permitOnly(1),
+		Specs: []Spec{spec}, Permit: permitOnly(2),
 		OnResult: func(r Result) { results <- r }, OnDrop: func(_ Event, why error) { drops <- why },
 	})
 	r.SetValues([]Event{deployValue("v1", 1)})
