@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -130,6 +131,8 @@ func (h *host) canReach(other *host) bool {
 	return !h.hasTrouble(unreachable) && !other.hasTrouble(unreachable)
 }
 
+var errOldTags = errors.New("old tags")
+
 // verifyMembers returns an error unless the agent lists exactly the reachable members as alive, with their tags.
 func (w *world) verifyMembers(at *host) (map[string]member, error) {
 	listed, r := w.listMembers(at, filter{})
@@ -143,7 +146,7 @@ func (w *world) verifyMembers(at *host) (map[string]member, error) {
 		}
 		isListed := func(t tags) bool { return maps.Equal(t, m.Tags) }
 		if want := h.tags.valuesSince(time.Now()); at.canReach(h) && !slices.ContainsFunc(want, isListed) {
-			return nil, fmt.Errorf("%s lists %s with the tags %v, want one of %v", at.name, h.name, m.Tags, want)
+			return nil, fmt.Errorf("%s lists %s with the %w %v, want one of %v", at.name, h.name, errOldTags, m.Tags, want)
 		}
 	}
 	return listed, nil

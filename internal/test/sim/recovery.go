@@ -88,13 +88,18 @@ func (s *step) awaitReunion() {
 	if len(s.membersWhere(func(h *host) bool { return h.joinedAt.IsZero() })) > 0 {
 		limit += joinPause
 	}
+	hasOldTags := false // a short loss of packets causes no failure, so only the next push/pull brings lost tags
 	s.awaitPromise("members reunite quickly", limit, func() error {
-		if err := s.verifyAllMembers(); err != nil {
+		err := s.verifyAllMembers()
+		if hasOldTags = errors.Is(err, errOldTags) && s.hadTrouble(impaired, s.recoveredAt); err != nil && !hasOldTags {
 			return err
 		}
 		return s.verifySamePrimary()
 	})
 	s.awaitPromise("revocations spread", reunionTime, s.verifyRevocations)
+	if hasOldTags {
+		s.awaitPromise("members are alive", recoveryTime-reunionTime, s.verifyAllMembers)
+	}
 }
 
 // awaitValues waits until each member has completed each value. It reloads a host whose handler has failed, because the
