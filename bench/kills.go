@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	kills     = 11
+	kills     = 31
 	lookEvery = 50 * time.Millisecond
 )
 
