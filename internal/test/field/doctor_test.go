@@ -66,15 +66,17 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 		return err
 	})
 
-	// b advertises the address of c, as with copied settings, so members that dial b reach c.
+	// b advertises the address of c, as with copied settings, so members that dial b reach c. b uses only IPv4,
+	// because doctor suggests only an address of the advertised family.
 	f.must(b.Stop())
+	b.Gossip = b.gossipAddr()
 	f.must(os.WriteFile(f.PathOf("b")+"/config.yaml", []byte("advertise: ["+c.Addrs[0].Addr().String()+"]\n"), 0o600))
 	f.must(f.Start(t.Context(), b.Node))
 	f.await(2*lab.Patience, func(ctx context.Context) error {
 		found, err := f.examine(ctx, b)
-		want := "network: another host answers at 203.0.113.3:7946"
-		if text := strings.Join(found, "\n"); err == nil && (!strings.Contains(text, want) || !strings.Contains(text, "others see it at 203.0.113.2")) {
-			err = fmt.Errorf("found %q, want %s", found, want)
+		want, hint := "network: another host answers at 203.0.113.3:7946", "others see it at 203.0.113.2"
+		if text := strings.Join(found, "\n"); err == nil && (!strings.Contains(text, want) || !strings.Contains(text, hint)) {
+			err = fmt.Errorf("found %q, want %q and %q", found, want, hint)
 		}
 		return err
 	})
