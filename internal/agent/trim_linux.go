@@ -84,7 +84,7 @@ func startTrimming() (stop func()) {
 // startAdaptingProcessors runs adaptProcessors until stop is called. Call it before the process allocates its state.
 func startAdaptingProcessors() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	go adaptProcessors(ctx, readProcessorTime)
+	go adaptProcessors(ctx, processClock{})
 	return stop
 }
 
