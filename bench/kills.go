@@ -7,17 +7,13 @@ import (
 	"time"
 )
 
-const (
-	kills     = 31
-	lookEvery = 50 * time.Millisecond
-)
+const lookEvery = 50 * time.Millisecond
 
-// measureKills measures the time from the kill -9 of an agent until no other agent lists it as alive. It
-// polls the agents, because event streams coalesce member events.
+// measureKills kills each agent once, and measures the time until no other agent lists it as alive. It polls the
+// agents, because event streams coalesce member events.
 func measureKills(ctx context.Context, s system) ([]figure, error) {
 	var took []time.Duration
-	for i := range kills {
-		victim := 1 + i%(s.size()-1) // skip the first agent, which is the join address
+	for victim := 1; victim < s.size(); victim++ { // skip the first agent, which is the join address
 		if err := wait(ctx, 5*time.Second); err != nil {
 			return nil, err
 		}
@@ -30,7 +26,7 @@ func measureKills(ctx context.Context, s system) ([]figure, error) {
 				continue
 			}
 			if err := awaitFailure(ctx, s, agent, begun.Add(2*time.Minute)); err != nil {
-				return nil, fmt.Errorf("kill %d: %w", i, err)
+				return nil, fmt.Errorf("kill of agent %d: %w", victim, err)
 			}
 		}
 		took = append(took, time.Since(begun))

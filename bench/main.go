@@ -94,8 +94,16 @@ type trial struct {
 
 var parts = []part{
 	{"wait", nil}, // has its own tables; see measureWaits
-	{"footprint", []trial{{[]setup{{agents: 3, life: dayLife}}, footprint, 1, true}}},
-	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0, false}}},
+	{"footprint", append(
+		// Each turn needs new clusters, because an agent is busier in its first minutes.
+		slices.Repeat([]trial{{[]setup{{agents: 3, life: dayLife}}, footprint[:1], 1, true}}, 4),
+		trial{[]setup{{agents: 3, life: dayLife}}, footprint, 1, true},
+	)},
+	{"basics", []trial{
+		{[]setup{{agents: 3}}, []measurement{{"latency of an event", measureLatency}}, 7, false},
+		{[]setup{{agents: 3}}, []measurement{{"rotation", measureRotation}}, 21, false},
+		{[]setup{{agents: 3}}, losses, 0, false},
+	}},
 	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 1, true}}},
 	{"commands", []trial{
 		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 41, false},
@@ -113,11 +121,11 @@ var parts = []part{
 	{"rate", []trial{{[]setup{{agents: 3}}, []measurement{
 		{"one event at a time", measureRate(1)},
 		{"64 events at a time", measureRate(64)},
-	}, 5, false}}},
+	}, 7, false}}},
 	{"killed", []trial{{
 		[]setup{{agents: 3, handlers: true}}, []measurement{{"killed under load", measureKilled}}, 0, false,
 	}}},
-	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 1, true}}},
+	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 5, true}}},
 	{"seal", nil}, // needs no agents; see measureSealing
 }
 
@@ -161,6 +169,10 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 	if err := os.Chmod(folder, 0o755); err != nil { // agents of any user re-execute their program
 		return err
 	}
+	before := load()
+	if busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64); err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
+		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
+	}
 	programs := []*program{newSecgossip(ctx, "secgossip", bin)}
 	if !slices.Equal(chosen, []string{"wait"}) {
 		serf, err := buildSerf(ctx, folder)
@@ -183,10 +195,6 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		} else {
 			fmt.Printf("Skipped release %s: %v\n\n", memoryBaseline, err)
 		}
-	}
-	before := load()
-	if busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64); err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
-		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
 	}
 	var failed error
 	for _, p := range parts {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -26,16 +27,14 @@ type measurement struct {
 	measure func(context.Context, system) ([]figure, error)
 }
 
-// basics lists the measurements of the part "basics", which run in order on one cluster.
-var basics = []measurement{
-	{"latency of an event", measureLatency},
+// losses lists the measurements of lost events, which run in order on one cluster.
+var losses = []measurement{
 	{"1,000 events at 100/s", func(ctx context.Context, s system) ([]figure, error) {
 		return measureLoss(ctx, s, "1,000 of 64 B at 100/s", 1000, 64, 10*time.Millisecond)
 	}},
 	{"470 B at 100/s", func(ctx context.Context, s system) ([]figure, error) {
 		return measureLoss(ctx, s, "1,000 of 470 B at 100/s", 1000, 470, 10*time.Millisecond)
 	}},
-	{"rotation", measureRotation},
 	{"flood", func(ctx context.Context, s system) ([]figure, error) {
 		return measureLoss(ctx, s, "20,000 of 64 B, one client", 20_000, 64, 0)
 	}},
@@ -61,8 +60,9 @@ func measureLatency(ctx context.Context, s system) ([]figure, error) {
 		return nil, err
 	}
 	var took []time.Duration
+	mark := rand.Text()[:8] // Serf may still deliver events of an earlier turn
 	for i := range latencyEvents {
-		payload := fmt.Sprintf("latency-%d", i)
+		payload := fmt.Sprintf("latency-%d-%s", i, mark)
 		begun := time.Now()
 		if err := s.fire(ctx, payload); err != nil {
 			return nil, err
@@ -114,8 +114,7 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 		return nil, err
 	}
 	fired := make(map[string]bool)
-	begun := time.Now()
-	next := begun
+	next := time.Now()
 	for i := range count {
 		payload := padded(fmt.Sprintf("%s-%d-", what, i), size)
 		switch err := s.fire(ctx, payload); {
@@ -129,7 +128,6 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 			return nil, err
 		}
 	}
-	took := time.Since(begun)
 	var lost, doubled int
 	var mu sync.Mutex
 	var counting sync.WaitGroup
@@ -148,9 +146,6 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 	figures := []figure{{what + ": lost on the other agents", "%", 100 * float64(lost) / others}}
 	if doubled > 0 {
 		figures = append(figures, figure{what + ": come twice", "%", 100 * float64(doubled) / others})
-	}
-	if interval == 0 {
-		figures = append(figures, figure{what + ": taken in", "/s", float64(len(fired)) / took.Seconds()})
 	}
 	return figures, nil
 }
@@ -178,19 +173,10 @@ func countMissing(ctx context.Context, events <-chan string, fired map[string]bo
 	return 0, doubled, nil
 }
 
-// rotations is the number of measured key rotations.
-const rotations = 5
-
 func measureRotation(ctx context.Context, s system) ([]figure, error) {
-	var took []time.Duration
-	for range rotations {
-		begun := time.Now()
-		if err := s.rotate(ctx); err != nil {
-			return nil, err
-		}
-		took = append(took, time.Since(begun))
-	}
-	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", milliseconds(percentile(took, 50))}}, nil
+	begun := time.Now()
+	err := s.rotate(ctx)
+	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", milliseconds(time.Since(begun))}}, err
 }
 
 func listenAll(ctx context.Context, s system) (streams []<-chan string, err error) {

@@ -13,7 +13,7 @@ import (
 type program struct {
 	name    string
 	start   func(setup) (system, error)
-	figures []figure
+	figures []figure // of all turns
 }
 
 // newSecgossip returns the build of secgossip in the file bin.
@@ -94,12 +94,16 @@ func compareFigures(programs []*program) (result table) {
 	return result
 }
 
-// findFigure returns the figure with this description, or the zero figure.
-func (p *program) findFigure(what string) figure {
+// findFigure returns the median of all turns for this description, or the zero figure.
+func (p *program) findFigure(what string) (median figure) {
+	var values []float64
 	for _, f := range p.figures {
 		if f.what == what {
-			return f
+			median, values = f, append(values, f.value)
 		}
 	}
-	return figure{}
+	if len(values) > 0 {
+		median.value = percentile(values, 50)
+	}
+	return median
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -29,7 +30,7 @@ func runTrial(ctx context.Context, t trial, programs []*program) error {
 	return nil
 }
 
-// measureInTurns starts all clusters, repeats each measurement on them in turns, and records the median of each figure.
+// measureInTurns starts all clusters, repeats each measurement on them in turns, and records the figures.
 // A virtual machine changes its speed within seconds. Turns let such a change affect all clusters equally.
 func measureInTurns(ctx context.Context, t trial, programs []*program) (err error) {
 	var subjects []subject
@@ -56,11 +57,11 @@ func measureInTurns(ctx context.Context, t trial, programs []*program) (err erro
 	}
 	for _, m := range t.measurements {
 		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
-		results := make([][][]figure, len(subjects)) // by subject and turn
+		results := make([][]figure, len(subjects))
 		for range t.turns {
 			err := forEachSubject(subjects, t.isSimultaneous, func(i int, s subject) error {
 				figures, err := m.measure(ctx, s.system)
-				results[i] = append(results[i], figures)
+				results[i] = append(results[i], figures...)
 				return err
 			})
 			if err != nil {
@@ -68,13 +69,7 @@ func measureInTurns(ctx context.Context, t trial, programs []*program) (err erro
 			}
 		}
 		for i, s := range subjects {
-			for _, f := range medianFigures(results[i]) {
-				if s.setup.hasStoredEvents {
-					f.what += storedEventsLabel
-				}
-				s.program.figures = append(s.program.figures, f)
-				fmt.Fprintf(os.Stderr, "    %s: %s: %s\n", s.program.name, f.what, f.text())
-			}
+			s.recordFigures(results[i])
 		}
 	}
 	return nil
@@ -98,14 +93,19 @@ func forEachSubject(subjects []subject, isSimultaneous bool, do func(int, subjec
 	return errors.Join(problems...)
 }
 
-// medianFigures returns the median of each figure. All turns have the same figures in the same order.
-func medianFigures(turns [][]figure) (medians []figure) {
-	for i, f := range turns[0] {
-		var values []float64
-		for _, turn := range turns {
-			values = append(values, turn[i].value)
+// recordFigures adds figures to the subject's program, and prints their medians so far.
+func (s subject) recordFigures(figures []figure) {
+	var names []string
+	for _, f := range figures {
+		if s.setup.hasStoredEvents {
+			f.what += storedEventsLabel
 		}
-		medians = append(medians, figure{f.what, f.unit, percentile(values, 50)})
+		s.program.figures = append(s.program.figures, f)
+		if !slices.Contains(names, f.what) {
+			names = append(names, f.what)
+		}
 	}
-	return medians
+	for _, what := range names {
+		fmt.Fprintf(os.Stderr, "    %s: %s: %s\n", s.program.name, what, s.program.findFigure(what).text())
+	}
 }
