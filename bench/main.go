@@ -100,7 +100,7 @@ var parts = []part{
 		trial{[]setup{{agents: 3, life: dayLife}}, footprint, 1, true},
 	)},
 	{"basics", []trial{
-		{[]setup{{agents: 3}}, []measurement{{"latency of an event", measureLatency}}, 7, false},
+		{[]setup{{agents: 3}}, []measurement{{"latency of an event", measureLatency}}, 11, false},
 		{[]setup{{agents: 3}}, []measurement{{"rotation", measureRotation}}, 21, false},
 		{[]setup{{agents: 3}}, losses, 0, false},
 	}},

@@ -14,7 +14,7 @@ import (
 
 const (
 	// BurstGap is the gap below which two items count as a burst. A client that waits for the delivery of
-	// each event before it fires the next is slower than this.
+	// each event before it fires the next is usually slower than this.
 	BurstGap = 2 * time.Millisecond
 
 	// BatchWindow is how long the items of a burst are collected. An isolated item is not delayed.
@@ -37,8 +37,8 @@ func New[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
 // Wait delays the loop so that more items can queue up. Call it after receiving an item, then process that
 // item and all queued items.
 //
-// Wait returns at once if the previous call ended at least BurstGap ago or a full batch is queued. Otherwise
-// it waits for BurstGap, or for BatchWindow if more items arrive. It returns early when ctx ends.
+// Wait returns at once if the previous item or batch is at least BurstGap old, or if a full batch is queued.
+// Otherwise it waits for BurstGap, or for BatchWindow if more items arrive. It returns early when ctx ends.
 func (p *Pace[T]) Wait(ctx context.Context) {
 	switch {
 	case time.Since(p.lastTime) >= BurstGap:
@@ -49,9 +49,10 @@ func (p *Pace[T]) Wait(ctx context.Context) {
 		p.isBurst = len(p.queue) > 0
 	default:
 		retry.Sleep(ctx, BurstGap)
-		if p.isBurst = len(p.queue) > 0; p.isBurst {
-			retry.Sleep(ctx, BatchWindow-BurstGap)
+		if p.isBurst = len(p.queue) > 0; !p.isBurst {
+			return // this wait must not make the next item look like a burst
 		}
+		retry.Sleep(ctx, BatchWindow-BurstGap)
 	}
 	p.lastTime = time.Now()
 }

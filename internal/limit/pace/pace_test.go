@@ -50,6 +50,9 @@ func TestBurstIsBatchedAndASingleItemIsNot(t *testing.T) {
 	}{
 		"one after another": {[]time.Duration{0, BurstGap, BurstGap}, []time.Duration{0, BurstGap, 2 * BurstGap}, []int{1, 1, 1}},
 		"two":               {[]time.Duration{0, ms}, []time.Duration{0, ms + BurstGap}, []int{1, 1}},
+		"one soon after a wait without items": {
+			[]time.Duration{0, ms, BurstGap + ms}, []time.Duration{0, ms + BurstGap, 2*ms + BurstGap}, []int{1, 1, 1},
+		},
 		"a stream": {
 			slices.Repeat([]time.Duration{each}, 25),
 			[]time.Duration{each, 2*each + BatchWindow, 10*each + BatchWindow, 18*each + BatchWindow}, []int{1, 8, 8, 8},
