@@ -170,8 +170,10 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		return err
 	}
 	before := load()
-	if busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64); err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
-		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
+	busy, err := strconv.ParseFloat(strings.Fields(before)[0], 64)
+	if err == nil && busy > busyLoad*float64(runtime.NumCPU()) {
+		fmt.Fprintf(os.Stderr,
+			"warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
 	}
 	programs := []*program{newSecgossip(ctx, "secgossip", bin)}
 	if !slices.Equal(chosen, []string{"wait"}) {

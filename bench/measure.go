@@ -176,7 +176,8 @@ func countMissing(ctx context.Context, events <-chan string, fired map[string]bo
 func measureRotation(ctx context.Context, s system) ([]figure, error) {
 	begun := time.Now()
 	err := s.rotate(ctx)
-	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", milliseconds(time.Since(begun))}}, err
+	took := milliseconds(time.Since(begun))
+	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", took}}, err
 }
 
 func listenAll(ctx context.Context, s system) (streams []<-chan string, err error) {

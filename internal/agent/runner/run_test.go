@@ -150,7 +150,8 @@ func TestNetworkProcessOfARefusedStartEndsWithoutSettings(t *testing.T) {
 			defer l.Close()
 			served <- l.Serve()
 		}()
-		return &Network{Pipe: ours, Wait: func() { <-exited }, Kill: func() { t.Error("the process is killed, want it to end with the link") }}, nil
+		kill := func() { t.Error("the process is killed, want it to end with the link") }
+		return &Network{Pipe: ours, Wait: func() { <-exited }, Kill: kill}, nil
 	}}
 	if err := Run(host, at, loopback.Settings(), nil, io.Discard, nil); !errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v, want %v", err, link.ErrSetup)

@@ -75,7 +75,8 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 	f.await(2*lab.Patience, func(ctx context.Context) error {
 		found, err := f.examine(ctx, b)
 		want, hint := "network: another host answers at 203.0.113.3:7946", "others see it at 203.0.113.2"
-		if text := strings.Join(found, "\n"); err == nil && (!strings.Contains(text, want) || !strings.Contains(text, hint)) {
+		text := strings.Join(found, "\n")
+		if err == nil && (!strings.Contains(text, want) || !strings.Contains(text, hint)) {
 			err = fmt.Errorf("found %q, want %q and %q", found, want, hint)
 		}
 		return err

@@ -146,7 +146,8 @@ func (w *world) verifyMembers(at *host) (map[string]member, error) {
 		}
 		isListed := func(t tags) bool { return maps.Equal(t, m.Tags) }
 		if want := h.tags.valuesSince(time.Now()); at.canReach(h) && !slices.ContainsFunc(want, isListed) {
-			return nil, fmt.Errorf("%s lists %s with the %w %v, want one of %v", at.name, h.name, errOldTags, m.Tags, want)
+			return nil, fmt.Errorf("%s lists %s with the %w %v, want one of %v",
+				at.name, h.name, errOldTags, m.Tags, want)
 		}
 	}
 	return listed, nil
