@@ -116,7 +116,7 @@ var parts = []part{
 	{"handlers", []trial{
 		{[]setup{{agents: 1, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3, false},
 		{[]setup{{agents: 3, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3, false},
-		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 0, false},
+		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 5, false},
 	}},
 	{"rate", []trial{{[]setup{{agents: 3}}, []measurement{
 		{"one event at a time", measureRate(1)},
