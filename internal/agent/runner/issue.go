@@ -24,8 +24,10 @@ import (
 // concurrent requests share its writes.
 const maxIssuerCalls = 80
 
-var errNoIssuer = problem.NotKeeper.Explain(
-	errors.New("this node is not a keeper, or its issuer's key cannot be opened"))
+// newNoIssuerError is a function, because a variable would compile a regular expression at each program start.
+func newNoIssuerError() error {
+	return problem.NotKeeper.Explain(errors.New("this node is not a keeper, or its issuer's key cannot be opened"))
+}
 
 // issuerService holds the issuer of a keeper.
 type issuerService struct {
@@ -71,7 +73,7 @@ func (i *issuerService) destroyIssuer() {
 
 func (i *issuerService) addInvitation(_ context.Context, m *link.Invite) (none struct{}, err error) {
 	if i.issuer.Load() == nil {
-		return none, errNoIssuer
+		return none, newNoIssuerError()
 	}
 	if err = i.issuer.Load().Invite(m.Raw); err == nil {
 		i.sendInvitations() // before the result, so that the invitation works at once
@@ -81,7 +83,7 @@ func (i *issuerService) addInvitation(_ context.Context, m *link.Invite) (none s
 
 func (i *issuerService) enrollRequester(_ context.Context, m *link.Enroll) ([]byte, error) {
 	if i.issuer.Load() == nil {
-		return nil, errNoIssuer
+		return nil, newNoIssuerError()
 	}
 	answer, err := i.issuer.Load().Enroll(m.Raw, m.InUse)
 	if err != nil {
@@ -98,7 +100,7 @@ func (i *issuerService) enrollRequester(_ context.Context, m *link.Enroll) ([]by
 
 func (i *issuerService) renewRequester(_ context.Context, m *link.Renew) ([]byte, error) {
 	if i.issuer.Load() == nil {
-		return nil, errNoIssuer
+		return nil, newNoIssuerError()
 	}
 	renewed, err := i.issuer.Load().Renew(m.Raw)
 	if err != nil {
@@ -113,7 +115,7 @@ func (i *issuerService) renewRequester(_ context.Context, m *link.Renew) ([]byte
 // exchangeEnrollments merges the enrollment list of another keeper and returns the complete local list.
 func (i *issuerService) exchangeEnrollments(_ context.Context, m *link.EnrollmentList) ([]byte, error) {
 	if i.issuer.Load() == nil {
-		return nil, errNoIssuer
+		return nil, newNoIssuerError()
 	}
 	byCommands, err := i.home.TokensByCommands(time.Now())
 	if err != nil {
