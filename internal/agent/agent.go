@@ -47,8 +47,6 @@ func Run(
 	release string, homeDir homedir.Home, settings settings.Settings,
 	source Source, log io.Writer, signals <-chan os.Signal,
 ) error {
-	stopAdapting := startAdaptingProcessors()
-	defer stopAdapting()
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
 	return runner.Run(runner.Host{

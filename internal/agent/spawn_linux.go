@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/host/systemd"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // networkName is the argv[0] that makes this executable run as the network process.
@@ -128,8 +129,11 @@ func networkMain() {
 	if len(os.Args) != 2 || os.Args[0] != networkName {
 		return
 	}
-	startAdaptingProcessors()
 	netprocess.PostponeFirstCollection()
+	go func() {
+		rpc.BuildTables() // uses a second processor, which startTrimming then takes away
+		startTrimming()
+	}()
 	// Without this, the process would be named "exe" after /proc/self/exe.
 	_ = os.WriteFile("/proc/self/comm", []byte(networkComm), 0) // a failure only affects the name
 	// This thread drops the privileges, so it must live as long as the process.
@@ -138,7 +142,6 @@ func networkMain() {
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	logs.SurviveBrokenPipe()
 	log := logs.NewLines(logs.NewFormatWriter(os.Args[1], systemd.Log(os.Stderr)))
-	startTrimming()
 	unix.CloseOnExec(netprocess.LinkFD)
 	unix.CloseOnExec(netprocess.HomeFD)
 	unix.CloseOnExec(netprocess.DirFD)

@@ -74,17 +74,12 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 	return list, lines.Err()
 }
 
-// startTrimming reduces the memory that this process holds while it is idle, until stop is called.
+// startTrimming reduces the memory and the processors that this process holds while it is idle, until stop is called.
+// Call it before the process allocates most of its state.
 func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	go trimMemory(ctx)
-	return stop
-}
-
-// startAdaptingProcessors runs adaptProcessors until stop is called. Call it before the process allocates its state.
-func startAdaptingProcessors() (stop func()) {
-	ctx, stop := context.WithCancel(context.Background())
 	go adaptProcessors(ctx, processClock{})
+	go trimMemory(ctx)
 	return stop
 }
 

@@ -4,6 +4,3 @@ package agent
 
 // startTrimming does nothing on this platform.
 func startTrimming() (stop func()) { return func() {} }
-
-// startAdaptingProcessors does nothing on this platform.
-func startAdaptingProcessors() (stop func()) { return func() {} }
