@@ -43,6 +43,8 @@ func _() {
 	var _ func(ctx context.Context, req rpcauth.EventRequest) []client.Fired = (*client.Client)(nil).FireAll
 	var _ func(context.Context, *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) = (*client.Client)(nil).FireEvent
 	var _ func(context.Context, *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) = (*client.Client)(nil).FireEvents
+	var _ func(ctx context.Context, req rpcauth.EventRequest, options client.RolloutOptions) (client.Rollout, error) = (*client.Client)(nil).FireRolling
+	var _ func(context.Context, *secgossipv1.FollowChangesRequest) (secgossipv1connect.AgentServiceFollowChangesClientStream, error) = (*client.Client)(nil).FollowChanges
 	var _ func(context.Context, *secgossipv1.FollowEventRequest) (secgossipv1connect.AgentServiceFollowEventClientStream, error) = (*client.Client)(nil).FollowEvent
 	var _ func(context.Context, *secgossipv1.ForceLeaveRequest) (*secgossipv1.ForceLeaveResponse, error) = (*client.Client)(nil).ForceLeave
 	var _ func(ctx context.Context, name string) (*secgossipv1.Value, error) = (*client.Client)(nil).Get
@@ -73,6 +75,7 @@ func _() {
 	var _ func(context.Context, *secgossipv1.RevokeNameRequest) (*secgossipv1.RevokeNameResponse, error) = (*client.Client)(nil).RevokeName
 	var _ func(context.Context, *secgossipv1.RotateKeysRequest) (secgossipv1connect.AgentServiceRotateKeysClientStream, error) = (*client.Client)(nil).RotateKeys
 	var _ func(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).Set
+	var _ func(ctx context.Context, name string, text []byte, options client.RolloutOptions) (client.Rollout, error) = (*client.Client)(nil).SetRolling
 	var _ func(context.Context, *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).SetValue
 	var _ func(context.Context, *secgossipv1.StreamEventsRequest) (secgossipv1connect.AgentServiceStreamEventsClientStream, error) = (*client.Client)(nil).StreamEvents
 	var _ func(context.Context, *secgossipv1.StreamLogsRequest) (secgossipv1connect.AgentServiceStreamLogsClientStream, error) = (*client.Client)(nil).StreamLogs
@@ -80,6 +83,7 @@ func _() {
 	var _ func(ctx context.Context, name string) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).Unset
 	var _ func(context.Context, *secgossipv1.UpdateTagsRequest) (*secgossipv1.UpdateTagsResponse, error) = (*client.Client)(nil).UpdateTags
 	var _ func(ctx context.Context, event client.Event) ([]client.HostResult, error) = (*client.Client)(nil).Wait
+	var _ func(ctx context.Context, value *secgossipv1.Value, limit time.Duration) (hosts []client.HostProgress, err error) = (*client.Client)(nil).WaitValue
 	var _ func(ctx context.Context, event client.Event, options client.WaitOptions) ([]client.HostResult, error) = (*client.Client)(nil).WaitWith
 	var _ func(ctx context.Context, filter client.MemberFilter) iter.Seq2[[]*client.Member, error] = (*client.Client)(nil).WatchMembers
 	var _ string = client.DefaultAddr
@@ -90,7 +94,10 @@ func _() {
 	var _ error = client.ErrNoValue
 	var _ error = client.ErrOtherNode
 	var _ error = client.ErrQuery
+	var _ error = client.ErrRolloutOvertaken
+	var _ error = client.ErrRolloutStopped
 	var _ error = client.ErrValue
+	var _ error = client.ErrValueReplaced
 	var _ client.Event = client.Event{ID: *new(string)}
 	var _ client.Event = client.Event{LTime: *new(uint64)}
 	var _ client.Event = client.Event{Signed: *new([]byte)}
@@ -98,11 +105,16 @@ func _() {
 	var _ reply.Kind = client.Failed
 	var _ client.Fired = client.Fired{Event: *new(client.Event)}
 	var _ client.Fired = client.Fired{Err: *new(error)}
+	var _ client.Notice = client.HostDown
 	var _ client.HostProgress = client.HostProgress{Node: *new(string)}
 	var _ client.HostProgress = client.HostProgress{State: *new(string)}
 	var _ client.HostProgress = client.HostProgress{Reason: *new(string)}
 	var _ client.HostProgress = client.HostProgress{NextRun: *new(time.Time)}
 	var _ client.HostProgress = client.HostProgress{Text: *new([]byte)}
+	var _ client.HostProgress = client.HostProgress{ValueID: *new(string)}
+	var _ client.HostProgress = client.HostProgress{Failure: *new(string)}
+	var _ client.HostProgress = client.HostProgress{FailedText: *new([]byte)}
+	var _ client.HostProgress = client.HostProgress{MayHaveNotes: *new(bool)}
 	var _ client.HostResult = client.HostResult{Node: *new(string)}
 	var _ client.HostResult = client.HostResult{State: *new(string)}
 	var _ client.HostResult = client.HostResult{Runs: *new(uint32)}
@@ -151,6 +163,7 @@ func _() {
 	var _ client.MemberFilter = client.MemberFilter{Status: *new(string)}
 	var _ client.MemberFilter = client.MemberFilter{Tags: *new(map[string]string)}
 	var _ func(operator *home.Client, addr string) *client.Client = client.New
+	var _ client.Notice = client.NoNotes
 	var _ reply.Kind = client.Nothing
 	var _ func(socket string) *client.Client = client.OfHost
 	var _ func(dir string, addr string) (*client.Client, error) = client.Open
@@ -163,6 +176,17 @@ func _() {
 	var _ client.Reply = client.Reply{Node: *new(string)}
 	var _ client.Reply = client.Reply{Kind: *new(reply.Kind)}
 	var _ client.Reply = client.Reply{Payload: *new([]byte)}
+	var _ client.Rollout = client.Rollout{Hosts: *new([]client.RolloutHost)}
+	var _ client.Rollout = client.Rollout{Value: *new(*secgossipv1.Value)}
+	var _ client.Rollout = client.Rollout{ReplacedValue: *new(*secgossipv1.Value)}
+	var _ client.RolloutHost = client.RolloutHost{HostResult: *new(client.HostResult)}
+	var _ client.RolloutHost = client.RolloutHost{EventID: *new(string)}
+	var _ client.RolloutHost = client.RolloutHost{Duration: *new(time.Duration)}
+	var _ client.RolloutHost = client.RolloutHost{IsOlder: *new(bool)}
+	var _ func() bool = (*client.RolloutHost)(nil).IsOK
+	var _ client.RolloutOptions = client.RolloutOptions{Hosts: *new(int)}
+	var _ client.RolloutOptions = client.RolloutOptions{Limit: *new(time.Duration)}
+	var _ client.RolloutOptions = client.RolloutOptions{OnChange: *new(func(client.RolloutHost))}
 	var _ reply.Kind = client.Running
 	var _ string = client.StateDone
 	var _ string = client.StateFailed
@@ -170,6 +194,7 @@ func _() {
 	var _ string = client.StateNoHandler
 	var _ string = client.StateNotReceived
 	var _ string = client.StateNotRun
+	var _ string = client.StateNotStarted
 	var _ string = client.StateOff
 	var _ string = client.StateOlder
 	var _ string = client.StateOtherValue
@@ -180,4 +205,5 @@ func _() {
 	var _ client.WaitOptions = client.WaitOptions{Limit: *new(time.Duration)}
 	var _ client.WaitOptions = client.WaitOptions{SkipHandlers: *new(bool)}
 	var _ client.WaitOptions = client.WaitOptions{OnChange: *new(func(client.HostResult))}
+	var _ client.WaitOptions = client.WaitOptions{OnNotice: *new(func(node string, notice client.Notice))}
 }

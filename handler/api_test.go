@@ -7,6 +7,7 @@ package handler_test
 import (
 	"context"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -73,6 +74,8 @@ func _() {
 	var _ handler.Event = handler.Event{EventID: *new(string)}
 	var _ handler.Event = handler.Event{Origin: *new(string)}
 	var _ handler.Event = handler.Event{Issuer: *new([16]byte)}
+	var _ handler.Event = handler.Event{ClientKey: *new([32]byte)}
+	var _ handler.Event = handler.Event{TokenBegin: *new(time.Time)}
 	var _ handler.Event = handler.Event{Expires: *new(time.Time)}
 	var _ handler.Event = handler.Event{Deadline: *new(time.Time)}
 	var _ handler.Event = handler.Event{Members: *new([]handler.Member)}
@@ -83,6 +86,7 @@ func _() {
 	var _ handler.Failure = handler.Failure{Event: *new(string)}
 	var _ handler.Failure = handler.Failure{At: *new(time.Time)}
 	var _ handler.Failure = handler.Failure{Why: *new(string)}
+	var _ handler.Failure = handler.Failure{IsOutdated: *new(bool)}
 	var _ handler.Filter = handler.Filter{Kind: *new(handler.Kind)}
 	var _ handler.Filter = handler.Filter{Name: *new(string)}
 	var _ func() string = (*handler.Filter)(nil).String
@@ -109,6 +113,8 @@ func _() {
 	var _ handler.Layer = handler.Layer{Name: *new(string)}
 	var _ handler.Layer = handler.Layer{Enforced: *new(bool)}
 	var _ handler.Layer = handler.Layer{Detail: *new(string)}
+	var _ handler.Layer = handler.Layer{Cause: *new(string)}
+	var _ handler.Layer = handler.Layer{Fix: *new(string)}
 	var _ int = handler.MaxAnswer
 	var _ handler.Member = handler.Member{Name: *new(string)}
 	var _ handler.Member = handler.Member{Addr: *new(netip.Addr)}
@@ -130,6 +136,7 @@ func _() {
 	var _ handler.Result = handler.Result{Handler: *new(int)}
 	var _ handler.Result = handler.Result{Program: *new(string)}
 	var _ handler.Result = handler.Result{Event: *new(handler.Event)}
+	var _ handler.Result = handler.Result{Text: *new([]byte)}
 	var _ handler.Result = handler.Result{Started: *new(bool)}
 	var _ handler.Result = handler.Result{ExitCode: *new(int)}
 	var _ handler.Result = handler.Result{Err: *new(error)}
@@ -139,11 +146,20 @@ func _() {
 	var _ handler.Result = handler.Result{Stderr: *new(handler.Output)}
 	var _ handler.Result = handler.Result{Notes: *new([]string)}
 	var _ func() bool = (*handler.Result)(nil).Done
+	var _ handler.RunState = handler.RunState{Result: *new(handler.Result)}
+	var _ handler.RunState = handler.RunState{IsActive: *new(bool)}
+	var _ handler.RunState = handler.RunState{IsIncomplete: *new(bool)}
+	var _ handler.RunState = handler.RunState{ShowsOutput: *new(bool)}
+	var _ handler.RunState = handler.RunState{FailedAction: *new(string)}
+	var _ handler.RunState = handler.RunState{ActionOutput: *new([]byte)}
+	var _ func() bool = (*handler.RunState)(nil).Done
 	var _ func(ctx context.Context) error = (*handler.Runner)(nil).Close
 	var _ func(e handler.Event) int = (*handler.Runner)(nil).Dispatch
 	var _ func(ctx context.Context) bool = (*handler.Runner)(nil).Drain
 	var _ func(ctx context.Context) bool = (*handler.Runner)(nil).Finish
+	var _ func(e handler.Event) bool = (*handler.Runner)(nil).HasStarted
 	var _ func() []handler.Result = (*handler.Runner)(nil).History
+	var _ func(name string) (runs []handler.RunState) = (*handler.Runner)(nil).LatestRuns
 	var _ func(e handler.Event) int = (*handler.Runner)(nil).Matching
 	var _ func(specs []handler.Spec, settings handler.Settings) (handler.Changes, error) = (*handler.Runner)(nil).Reload
 	var _ func() error = (*handler.Runner)(nil).Repeat
@@ -152,6 +168,8 @@ func _() {
 	var _ func() = (*handler.Runner)(nil).Stopping
 	var _ func() handler.Totals = (*handler.Runner)(nil).Totals
 	var _ func(specs []handler.Spec, settings handler.Settings) (handler.Changes, error) = (*handler.Runner)(nil).Update
+	var _ func(name string) (runs []reconcile.Run) = (*handler.Runner)(nil).ValueHistory
+	var _ func() (names []string) = (*handler.Runner)(nil).ValueNames
 	var _ func(value handler.Event) (sum handler.ValueProgress) = (*handler.Runner)(nil).ValueProgress
 	var _ handler.Settings = handler.Settings{User: *new(string)}
 	var _ handler.Settings = handler.Settings{Groups: *new(bool)}
@@ -171,6 +189,8 @@ func _() {
 	var _ handler.Settings = handler.Settings{ScratchSize: *new(uint64)}
 	var _ handler.Settings = handler.Settings{Input: *new(handler.Input)}
 	var _ handler.Settings = handler.Settings{Idempotent: *new(bool)}
+	var _ handler.Settings = handler.Settings{Cancel: *new(bool)}
+	var _ handler.Settings = handler.Settings{ShowOutput: *new(bool)}
 	var _ handler.Settings = handler.Settings{Sandbox: *new(handler.Sandbox)}
 	var _ func() error = (*handler.Settings)(nil).Check
 	var _ func() = handler.ShimMain
@@ -192,6 +212,7 @@ func _() {
 	var _ handler.Stats = handler.Stats{Last: *new(time.Time)}
 	var _ handler.Stats = handler.Stats{LastDropped: *new(time.Time)}
 	var _ handler.Stats = handler.Stats{Degraded: *new(string)}
+	var _ handler.Stats = handler.Stats{Problem: *new(error)}
 	var _ handler.Stats = handler.Stats{Failing: *new([]handler.Failure)}
 	var _ handler.Stats = handler.Stats{WaitsFor: *new([]int)}
 	var _ handler.Stats = handler.Stats{Layers: *new([]handler.Layer)}
@@ -204,9 +225,14 @@ func _() {
 	var _ handler.UnsafeError = handler.UnsafeError{Problem: *new(string)}
 	var _ handler.UnsafeError = handler.UnsafeError{Fix: *new(string)}
 	var _ func() string = (*handler.UnsafeError)(nil).Error
+	var _ func() string = (*handler.UnsafeError)(nil).FixCommand
 	var _ handler.ValueProgress = handler.ValueProgress{Handlers: *new(int)}
 	var _ handler.ValueProgress = handler.ValueProgress{Completed: *new(int)}
 	var _ handler.ValueProgress = handler.ValueProgress{Text: *new([]byte)}
 	var _ handler.ValueProgress = handler.ValueProgress{Failure: *new(string)}
 	var _ handler.ValueProgress = handler.ValueProgress{NextRun: *new(time.Time)}
+	var _ handler.ValueProgress = handler.ValueProgress{OtherRun: *new(string)}
+	var _ handler.ValueProgress = handler.ValueProgress{LaterText: *new([]byte)}
+	var _ handler.ValueProgress = handler.ValueProgress{LastFailure: *new(string)}
+	var _ handler.ValueProgress = handler.ValueProgress{FailedText: *new([]byte)}
 }

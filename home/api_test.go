@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"github.com/hashicorp/memberlist"
 	"github.com/secgossip/secgossip/home"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -44,11 +45,21 @@ func _() {
 	var _ home.Node = home.Node{Keyring: *new(*keyring.File)}
 	var _ func() = (*home.Node)(nil).Destroy
 	var _ func(ctx context.Context, node *secgossip.Node, logger *slog.Logger) = (*home.Node)(nil).KeepRenewed
+	var _ home.Problem = home.Problem{Code: *new(string)}
 	var _ home.Problem = home.Problem{Err: *new(error)}
+	var _ home.Problem = home.Problem{What: *new(string)}
+	var _ home.Problem = home.Problem{Cause: *new(string)}
 	var _ home.Problem = home.Problem{Next: *new(string)}
+	var _ home.Problem = home.Problem{Commands: *new(map[string]string)}
+	var _ home.Problem = home.Problem{Severity: *new(problem.Severity)}
+	var _ home.Problem = home.Problem{Kind: *new(problem.Kind)}
+	var _ home.Problem = home.Problem{Nodes: *new([]string)}
+	var _ home.Problem = home.Problem{Since: *new(time.Time)}
+	var _ home.Problem = home.Problem{Unanswered: *new(bool)}
 	var _ func() string = (*home.Problem)(nil).Error
 	var _ func() string = (*home.Problem)(nil).Hint
 	var _ func() string = (*home.Problem)(nil).Step
+	var _ func() string = (*home.Problem)(nil).String
 	var _ func() error = (*home.Problem)(nil).Unwrap
 	var _ home.RunningNode = home.RunningNode{Node: *new(*secgossip.Node)}
 	var _ func() []byte = (*home.RunningNode)(nil).AckPayload
@@ -127,6 +138,7 @@ func _() {
 	var _ func() [][]byte = (*home.RunningNode)(nil).SignedValues
 	var _ func(ctx context.Context, names []string) secgossip.TrustListSpread = (*home.RunningNode)(nil).SpreadTrustList
 	var _ func() (keepers []string, by []string) = (*home.RunningNode)(nil).StillAccepted
+	var _ func() (all []secgossip.Value) = (*home.RunningNode)(nil).StrandedValues
 	var _ func() map[string]string = (*home.RunningNode)(nil).Tags
 	var _ func(ctx context.Context, signed [][]byte) (secgossip.Revoked, error) = (*home.RunningNode)(nil).TakeRevocations
 	var _ func(certificates [][]byte) error = (*home.RunningNode)(nil).TakeRoots

@@ -57,6 +57,7 @@ func _() {
 	var _ pki.Credential = pki.Credential{NotAfter: *new(time.Time)}
 	var _ pki.Credential = pki.Credential{ID: *new([16]byte)}
 	var _ func(role pki.Role) bool = (*pki.Credential)(nil).HasRole
+	var _ func() pki.Issuance = (*pki.Credential)(nil).Issuance
 	var _ func(id pki.Identity) error = (*pki.Credential)(nil).Matches
 	var _ func() cose.KeyID = (*pki.Credential)(nil).Signer
 	var _ func() pki.Term = (*pki.Credential)(nil).Term
@@ -90,6 +91,13 @@ func _() {
 	var _ func(cert *x509.Certificate, cluster pki.Name) (pki.Identity, error) = pki.IdentityOf
 	var _ func(raw []byte) (*pki.Credential, error) = pki.InspectCredential
 	var _ func(raw []byte) bool = pki.IsTrustList
+	var _ pki.Issuance = pki.Issuance{Kind: *new(pki.Kind)}
+	var _ pki.Issuance = pki.Issuance{Name: *new(pki.Name)}
+	var _ pki.Issuance = pki.Issuance{Key: *new(ed25519.PublicKey)}
+	var _ pki.Issuance = pki.Issuance{NotBefore: *new(time.Time)}
+	var _ pki.Issuance = pki.Issuance{Signer: *new([16]byte)}
+	var _ pki.Issuance = pki.Issuance{Mark: *new(pki.ListMark)}
+	var _ pki.Issuance = pki.Issuance{Token: *new(pki.Name)}
 	var _ pki.Issued = pki.Issued{Chain: *new([][]byte)}
 	var _ pki.Issued = pki.Issued{Credential: *new([]byte)}
 	var _ time.Duration = pki.IssuerLife
@@ -137,6 +145,7 @@ func _() {
 	var _ func(raw []byte) (added bool, err error) = (*pki.Trust)(nil).AddTrustList
 	var _ func() (all []pki.Description) = (*pki.Trust)(nil).Authorities
 	var _ func() []byte = (*pki.Trust)(nil).Bundle
+	var _ func(i pki.Issuance) error = (*pki.Trust)(nil).CheckIssuance
 	var _ func(kind pki.Kind, name pki.Name, key ed25519.PublicKey, signer cose.KeyID, mark pki.ListMark) (isListed bool, err error) = (*pki.Trust)(nil).CheckList
 	var _ func(c *pki.Credential) error = (*pki.Trust)(nil).CheckListed
 	var _ func(leaf *x509.Certificate) error = (*pki.Trust)(nil).CheckMember
@@ -145,6 +154,7 @@ func _() {
 	var _ func(own func() (*tls.Certificate, error), wantNode pki.Name, now func() time.Time) *tls.Config = (*pki.Trust)(nil).ClientTLS
 	var _ func() pki.ClusterID = (*pki.Trust)(nil).Cluster
 	var _ func() pki.Name = (*pki.Trust)(nil).ClusterName
+	var _ func() pki.TrustList = (*pki.Trust)(nil).CombinedTrustList
 	var _ func(keeper *pki.Credential) bool = (*pki.Trust)(nil).CountsEviction
 	var _ func(bundle []byte) error = (*pki.Trust)(nil).Extend
 	var _ func(key ed25519.PublicKey) bool = (*pki.Trust)(nil).HasEnded

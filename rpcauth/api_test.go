@@ -148,6 +148,7 @@ func _() {
 	var _ rpcauth.Principal = rpcauth.Principal{Name: *new(pki.Name)}
 	var _ rpcauth.Principal = rpcauth.Principal{Key: *new(ed25519.PublicKey)}
 	var _ rpcauth.Principal = rpcauth.Principal{Token: *new(*rpcauth.Token)}
+	var _ func() error = (*rpcauth.Principal)(nil).Recheck
 	var _ func(ctx context.Context) (*rpcauth.Principal, bool) = rpcauth.PrincipalFrom
 	var _ rpcauth.Query = rpcauth.Query{ID: *new(rpcauth.QueryID)}
 	var _ rpcauth.Query = rpcauth.Query{Name: *new(string)}
@@ -223,6 +224,7 @@ func _() {
 	var _ func(name string) error = (*rpcauth.Token)(nil).RequireValueRead
 	var _ func() [16]byte = (*rpcauth.Token)(nil).Signer
 	var _ func(trust *pki.Trust) bool = (*rpcauth.Token)(nil).SignerRevoked
+	var _ func(client pki.Name, key ed25519.PublicKey, id [16]byte, signer [16]byte, notBefore time.Time) pki.Issuance = rpcauth.TokenIssuance
 	var _ func(id [16]byte) pki.ListMark = rpcauth.TokenMark
 	var _ rpcauth.Verb = rpcauth.TokenMint
 	var _ func(id string) pki.Name = rpcauth.TokenName
@@ -246,6 +248,7 @@ func _() {
 	var _ rpcauth.ValueRequest = rpcauth.ValueRequest{Unset: *new(bool)}
 	var _ rpcauth.ValueRequest = rpcauth.ValueRequest{LTime: *new(uint64)}
 	var _ rpcauth.ValueRequest = rpcauth.ValueRequest{Above: *new(uint64)}
+	var _ rpcauth.ValueRequest = rpcauth.ValueRequest{Number: *new(uint64)}
 	var _ func() error = (*rpcauth.ValueRequest)(nil).Check
 	var _ func() pki.ClusterID = (*rpcauth.Verifier)(nil).Cluster
 	var _ func(raw []byte, now time.Time) (*rpcauth.Event, error) = (*rpcauth.Verifier)(nil).VerifyEvent

@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/coordinate"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -80,11 +81,14 @@ func _() {
 	var _ secgossip.Config = secgossip.Config{Problems: *new(func() []secgossip.Problem)}
 	var _ secgossip.Config = secgossip.Config{Accepted: *new(func(secgossip.Event))}
 	var _ secgossip.Config = secgossip.Config{Missed: *new(func(secgossip.Event) bool)}
+	var _ secgossip.Config = secgossip.Config{HasHandler: *new(func(name string) bool)}
 	var _ secgossip.Config = secgossip.Config{UnauthenticatedCounts: *new(func() map[string]uint64)}
 	var _ secgossip.Config = secgossip.Config{Invited: *new(func(knock [32]byte) secgossip.EnrollHandler)}
 	var _ secgossip.Config = secgossip.Config{Renew: *new(func(request []byte) (answer []byte, err error))}
 	var _ secgossip.Config = secgossip.Config{Enrollments: *new(func(digest [32]byte) (list []byte, err error))}
 	var _ secgossip.Config = secgossip.Config{OnTrustList: *new(func())}
+	var _ secgossip.Config = secgossip.Config{OnRevocations: *new(func(news []secgossip.Revocation))}
+	var _ secgossip.Config = secgossip.Config{ApplyRevocations: *new(func(signed [][]byte) error)}
 	var _ secgossip.Config = secgossip.Config{OnValues: *new(func(news []secgossip.Value))}
 	var _ secgossip.Config = secgossip.Config{Witness: *new(func(node string, record uint64, hash [32]byte))}
 	var _ secgossip.Config = secgossip.Config{Release: *new(string)}
@@ -164,6 +168,7 @@ func _() {
 	var _ secgossip.Event = secgossip.Event{Issuer: *new([16]byte)}
 	var _ secgossip.Event = secgossip.Event{Raw: *new([]byte)}
 	var _ secgossip.Event = secgossip.Event{Origin: *new(string)}
+	var _ secgossip.Event = secgossip.Event{TokenBegin: *new(time.Time)}
 	var _ secgossip.Event = secgossip.Event{Digest: *new([32]byte)}
 	var _ secgossip.Event = secgossip.Event{Size: *new(int)}
 	var _ secgossip.Event = secgossip.Event{Together: *new([]events.Event)}
@@ -196,9 +201,9 @@ func _() {
 	var _ func(now time.Time) = (*secgossip.Journal)(nil).Expire
 	var _ func(key [16]byte) bool = (*secgossip.Journal)(nil).Has
 	var _ func() time.Time = (*secgossip.Journal)(nil).Since
-	var _ problems.Kind = secgossip.KindHandlers
-	var _ problems.Kind = secgossip.KindOther
-	var _ problems.Kind = secgossip.KindSecurity
+	var _ problem.Kind = secgossip.KindHandlers
+	var _ problem.Kind = secgossip.KindOther
+	var _ problem.Kind = secgossip.KindSecurity
 	var _ func() []string = (*secgossip.Known)(nil).Addresses
 	var _ func(kind pki.Kind, name pki.Name) (secgossip.Revocation, bool) = (*secgossip.Known)(nil).Ban
 	var _ func(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) = (*secgossip.Known)(nil).Holder
@@ -318,6 +323,7 @@ func _() {
 	var _ func() [][]byte = (*secgossip.Node)(nil).SignedValues
 	var _ func(ctx context.Context, names []string) secgossip.TrustListSpread = (*secgossip.Node)(nil).SpreadTrustList
 	var _ func() (keepers []string, by []string) = (*secgossip.Node)(nil).StillAccepted
+	var _ func() (all []secgossip.Value) = (*secgossip.Node)(nil).StrandedValues
 	var _ func() map[string]string = (*secgossip.Node)(nil).Tags
 	var _ func(ctx context.Context, signed [][]byte) (secgossip.Revoked, error) = (*secgossip.Node)(nil).TakeRevocations
 	var _ func(certificates [][]byte) error = (*secgossip.Node)(nil).TakeRoots
@@ -367,17 +373,22 @@ func _() {
 	var _ secgossip.ProbedEndpoint = secgossip.ProbedEndpoint{Short: *new(bool)}
 	var _ secgossip.ProbedEndpoint = secgossip.ProbedEndpoint{Full: *new(bool)}
 	var _ secgossip.ProbedEndpoint = secgossip.ProbedEndpoint{Stream: *new(string)}
-	var _ secgossip.Problem = secgossip.Problem{Nodes: *new([]string)}
+	var _ secgossip.Problem = secgossip.Problem{Code: *new(string)}
+	var _ secgossip.Problem = secgossip.Problem{Err: *new(error)}
 	var _ secgossip.Problem = secgossip.Problem{What: *new(string)}
 	var _ secgossip.Problem = secgossip.Problem{Cause: *new(string)}
 	var _ secgossip.Problem = secgossip.Problem{Next: *new(string)}
 	var _ secgossip.Problem = secgossip.Problem{Commands: *new(map[string]string)}
-	var _ secgossip.Problem = secgossip.Problem{Severity: *new(problems.Severity)}
-	var _ secgossip.Problem = secgossip.Problem{Kind: *new(problems.Kind)}
+	var _ secgossip.Problem = secgossip.Problem{Severity: *new(problem.Severity)}
+	var _ secgossip.Problem = secgossip.Problem{Kind: *new(problem.Kind)}
+	var _ secgossip.Problem = secgossip.Problem{Nodes: *new([]string)}
 	var _ secgossip.Problem = secgossip.Problem{Since: *new(time.Time)}
 	var _ secgossip.Problem = secgossip.Problem{Unanswered: *new(bool)}
+	var _ func() string = (*secgossip.Problem)(nil).Error
+	var _ func() string = (*secgossip.Problem)(nil).Hint
 	var _ func() string = (*secgossip.Problem)(nil).Step
 	var _ func() string = (*secgossip.Problem)(nil).String
+	var _ func() error = (*secgossip.Problem)(nil).Unwrap
 	var _ []problems.Kind = secgossip.ProblemKinds
 	var _ func(addrs []netip.Addr) secgossip.Profile = secgossip.ProfileFor
 	var _ secgossip.Profile = secgossip.ProfileInternet
@@ -403,6 +414,8 @@ func _() {
 	var _ secgossip.Query = secgossip.Query{ClientKey: *new([32]byte)}
 	var _ secgossip.Query = secgossip.Query{TokenID: *new([16]byte)}
 	var _ secgossip.Query = secgossip.Query{Raw: *new([]byte)}
+	var _ secgossip.Query = secgossip.Query{Issuer: *new([16]byte)}
+	var _ secgossip.Query = secgossip.Query{TokenBegin: *new(time.Time)}
 	var _ secgossip.Query = secgossip.Query{Punctuated: *new(bool)}
 	var _ secgossip.Query = secgossip.Query{For: *new(func(node string, tags map[string]string) bool)}
 	var _ secgossip.Query = secgossip.Query{Deadline: *new(time.Time)}
@@ -413,6 +426,9 @@ func _() {
 	var _ secgossip.Recovery = secgossip.Recovery{Stay: *new([]recovery.Identity)}
 	var _ secgossip.Recovery = secgossip.Recovery{Ended: *new([]recovery.Identity)}
 	var _ secgossip.Recovery = secgossip.Recovery{Bans: *new([]recovery.Identity)}
+	var _ secgossip.Recovery = secgossip.Recovery{Cancelled: *new([]recovery.Cancellation)}
+	var _ secgossip.Recovery = secgossip.Recovery{Undecided: *new([]pki.Name)}
+	var _ secgossip.Recovery = secgossip.Recovery{SafeValues: *new([]recovery.SafeValue)}
 	var _ secgossip.Recovery = secgossip.Recovery{IsCorrection: *new(bool)}
 	var _ secgossip.Recovery = secgossip.Recovery{EndsClients: *new(bool)}
 	var _ secgossip.Recovery = secgossip.Recovery{HasKeeper: *new(bool)}
@@ -481,9 +497,9 @@ func _() {
 	var _ func() pki.Revoked = (*secgossip.SavedState)(nil).Revoked
 	var _ func(root *pki.Authority, plan *secgossip.Recovery, reason string, now time.Time) (list []byte, evictions [][]byte, err error) = (*secgossip.SavedState)(nil).SignRecovery
 	var _ []problems.Severity = secgossip.Severities
-	var _ problems.Severity = secgossip.SeverityAdvice
-	var _ problems.Severity = secgossip.SeverityCritical
-	var _ problems.Severity = secgossip.SeverityWarning
+	var _ problem.Severity = secgossip.SeverityAdvice
+	var _ problem.Severity = secgossip.SeverityCritical
+	var _ problem.Severity = secgossip.SeverityWarning
 	var _ func() string = (*secgossip.ShutOut)(nil).Error
 	var _ func() string = (*secgossip.ShutOut)(nil).Hint
 	var _ func() string = (*secgossip.ShutOut)(nil).Step
@@ -491,6 +507,7 @@ func _() {
 	var _ members.State = secgossip.StateAway
 	var _ members.State = secgossip.StateGone
 	var _ members.State = secgossip.StateUnseen
+	var _ members.State = secgossip.StateVanished
 	var _ func() bool = (*secgossip.Status)(nil).IsLive
 	var _ members.Status = secgossip.StatusAlive
 	var _ members.Status = secgossip.StatusEvicted
@@ -505,6 +522,7 @@ func _() {
 	var _ secgossip.Theft = secgossip.Theft{Name: *new(pki.Name)}
 	var _ secgossip.Theft = secgossip.Theft{Since: *new(time.Time)}
 	var _ secgossip.Theft = secgossip.Theft{Stay: *new([]string)}
+	var _ secgossip.Theft = secgossip.Theft{Without: *new([]pki.Name)}
 	var _ secgossip.Theft = secgossip.Theft{LocalCredential: *new(*pki.Credential)}
 	var _ secgossip.TrustListSpread = secgossip.TrustListSpread{Confirmed: *new([]string)}
 	var _ secgossip.TrustListSpread = secgossip.TrustListSpread{Older: *new([]string)}
@@ -517,6 +535,9 @@ func _() {
 	var _ secgossip.Value = secgossip.Value{Principal: *new(string)}
 	var _ secgossip.Value = secgossip.Value{TokenID: *new([16]byte)}
 	var _ secgossip.Value = secgossip.Value{Keeper: *new(string)}
+	var _ secgossip.Value = secgossip.Value{ClientKey: *new([32]byte)}
+	var _ secgossip.Value = secgossip.Value{Issuer: *new([16]byte)}
+	var _ secgossip.Value = secgossip.Value{TokenBegin: *new(time.Time)}
 	var _ secgossip.Value = secgossip.Value{IsRevoked: *new(bool)}
 	var _ secgossip.ValueResult = secgossip.ValueResult{IsAccepted: *new(bool)}
 	var _ secgossip.ValueResult = secgossip.ValueResult{Present: *new(secgossip.Value)}
