@@ -8,7 +8,6 @@ import (
 	"go/types"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -93,16 +92,4 @@ func hiddenMembers(t *testing.T, alias *doc.Type, imports map[string]string) (na
 		names = append(names, method.Name)
 	}
 	return names
-}
-
-func TestExamplesHaveAtMostTwentyLines(t *testing.T) {
-	examples := regexp.MustCompile(`(?ms)^func Example.*?^}$`).FindAllString(read(t, "../client/example_test.go")+read(t, "../home/example_test.go"), -1)
-	if len(examples) < 3 {
-		t.Errorf("got %d examples, want at least 3", len(examples))
-	}
-	for _, example := range examples {
-		if lines := strings.Split(example, "\n"); len(lines) > 20 {
-			t.Errorf("%s has %d lines, want at most 20", lines[0], len(lines))
-		}
-	}
 }

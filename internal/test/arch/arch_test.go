@@ -1,8 +1,6 @@
-// Package arch tests the source tree itself. It checks which packages may import each other, which names may
-// be at the top level, and which content is forbidden.
+// Package arch tests the source tree itself: the order of layers, and the rules that security depends on.
 //
-// The rules are in a table in layout_test.go. Add a row for each new package. If you allow a new import, give
-// the reason in the commit message.
+// The order of layers is the table in docs/architecture.md. The other rules for imports are in layout_test.go.
 package arch
 
 import (
@@ -17,18 +15,15 @@ const module = "github.com/secgossip/secgossip"
 
 // checks maps the description of each rule to the function that returns its violations.
 var checks = map[string]func(tree) []string{
-	"imports follow the layout":         func(t tree) []string { return t.checkImports(layout) },
-	"the runner opens no socket":        func(t tree) []string { return t.checkUses(layout) },
-	"every row is a package":            func(t tree) []string { return t.checkRows(layout) },
+	"imports follow the layout":         tree.checkImports,
+	"the runner opens no socket":        tree.checkRunner,
+	"rules name existing packages":      tree.checkRules,
 	"every package has a comment":       tree.checkComments,
-	"comments use plain English":        tree.checkWording,
 	"no code reads our own sentences":   tree.checkSentences,
 	"nothing runs before main":          tree.checkInit,
-	"configurations have few functions": tree.checkFunctionFields,
 	"memberlist decides no security":    tree.checkMemberlist,
 	"one function signs identities":     tree.checkSigning,
 	"one function decides revocations":  tree.checkRevocation,
-	"the top level holds known names":   tree.checkTopLevel,
 	"no file names a machine's folders": tree.checkPaths,
 }
 

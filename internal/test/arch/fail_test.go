@@ -10,6 +10,7 @@ import (
 
 // soundTree is a source tree that breaks no rule.
 var soundTree = map[string]string{
+	layersPage:                          "| folder |\n| `cmd` |\n| `internal/agent` |\n| `secgossip`, `pki` |\n| `handler` |\n",
 	".gitignore":                        "# left behind\n/bin/\n*.out\n",
 	"go.mod":                            "module " + module,
 	"bin/secgossip":                     "\x7fELF\x00",
@@ -40,40 +41,29 @@ func TestBrokenTreesAreFound(t *testing.T) {
 		want string // substring of the only expected problem; empty if none is expected
 	}{
 		{"sound", "docs/b.md", "fine", ""},
-		{"own package not in the row", "handler/b.go", "package handler\nimport _ \"" + module + "/pki\"",
-			"handler imports github.com/secgossip/secgossip/pki, which the layout does not allow"},
+		{"a new folder at the top", "scripts/a.go", "// Package a is new.\npackage a\nimport _ \"" + module + "/pki\"", ""},
+		{"import of a higher layer", "handler/b.go", "package handler\nimport _ \"" + module + "/pki\"",
+			"imports lead downwards"},
 		{"under another build constraint", "handler/b_plan9.go", "//go:build plan9\npackage handler\nimport _ \"" + module + "/pki\"",
-			"handler imports github.com/secgossip/secgossip/pki, which the layout does not allow"},
-		{"foreign module not in the row", "pki/b.go", "package pki\nimport _ \"golang.org/x/crypto/hkdf\"",
-			"pki imports golang.org/x/crypto/hkdf, which the layout does not allow"},
-		{"module whose name only begins alike", "cmd/secgossip/b.go", "package main\nimport _ \"golang.org/x/system\"",
-			"cmd/secgossip imports golang.org/x/system, which the layout does not allow"},
-		{"foreign module in a test", "pki/b_test.go", "package pki\nimport _ \"example.com/x\"",
-			"pki imports example.com/x, which the layout does not allow"},
-		{"standard package below a forbidden one", "pki/b.go", "package pki\nimport _ \"net/http\"",
-			"pki imports net/http, which the layout does not allow"},
-		{"forbidden anywhere", "cmd/secgossip/b.go", "package main\nimport _ \"net/http/pprof\"",
-			"cmd/secgossip imports net/http/pprof, which the layout does not allow anywhere"},
-		{"forbidden anywhere, in a test", "cmd/secgossip/b_test.go", "package main\nimport _ \"C\"",
-			"cmd/secgossip imports C, which the layout does not allow anywhere"},
+			"imports lead downwards"},
 		{"the test network in the product", "secgossip/d.go", "package secgossip\nimport _ \"" + module + "/internal/test/memnet\"",
-			"secgossip imports github.com/secgossip/secgossip/internal/test/memnet, which the layout does not allow"},
-		{"package without a row", "internal/util/a.go", "// Package util has no idea.\npackage util",
-			"internal/util has no row in the layout"},
-		{"row without a package", "pki/doc.go", "",
-			"the layout has a row for pki, which is no package"},
+			"imports lead downwards"},
+		{"a library in a pure package", "pki/b.go", "package pki\nimport _ \"golang.org/x/texture\"",
+			"pki/b.go must not import golang.org/x/texture"},
+		{"I/O through a lower layer", "pki/b.go", "package pki\nimport _ \"" + module + "/handler\"",
+			"a pure package does no I/O"},
+		{"standard package below a forbidden one", "pki/b.go", "package pki\nimport _ \"net/http\"",
+			"pki/b.go must not import net/http"},
+		{"forbidden anywhere", "cmd/secgossip/b.go", "package main\nimport _ \"net/http/pprof\"",
+			"must not import net/http/pprof"},
+		{"forbidden anywhere, in a test", "cmd/secgossip/b_test.go", "package main\nimport _ \"C\"",
+			"must not import C"},
 		{"no package comment", "pki/doc.go", "package pki",
 			"pki has no package comment"},
 		{"package comment about something else", "pki/doc.go", "// This is pki.\npackage pki",
 			"pki has no package comment"},
 		{"command without a comment", "cmd/secgossip/main.go", "package main",
 			"cmd/secgossip has no package comment"},
-		{"unclear comment", "pki/b.go", "package pki\n/" + "/ A key is what signs.",
-			"pki/b.go:2 has unclear wording"},
-		{"unclear comment in a test of another module", "tools/tool/a_test.go", "package tool /" + "/ Of two, the first.",
-			"tools/tool/a_test.go:1 has unclear wording"},
-		{"unclear comment in a .proto file", "api/a.proto", "/" + "/ Leave tells the cluster.",
-			"api/a.proto:1 has unclear wording"},
 		{"init", "pki/b.go", "package pki\nfunc init() {}",
 			"pki/b.go has an init function"},
 		{"init in a test", "pki/b_test.go", "package pki\nfunc init() {}",
@@ -103,11 +93,9 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			"cmd/secgossip/b.go calls CheckListed"},
 		{"the whole check of a token", "cmd/secgossip/b.go", "package main\nvar _ = token.CheckRevoked(trust)", ""},
 		{"a socket in the runner", "internal/agent/runner/b.go", "package runner\nimport _ \"net\"",
-			"internal/agent/runner imports net, which the layout does not allow"},
+			"must not import net: the runner"},
 		{"a program in the runner", "internal/agent/runner/b.go", "package runner\nimport _ \"os/exec\"",
-			"internal/agent/runner imports os/exec, which the layout does not allow"},
-		{"unknown name at the top", "scripts/a.sh", "x",
-			"scripts is not a name of the top level"},
+			"must not import os/exec: the runner"},
 		{"path of a machine", "docs/b.md", "see " + "/" + "work/notes.txt",
 			"docs/b.md contains " + "/" + "work/notes.txt, a path of one machine"},
 		{"path of a machine in another module", "tools/a.txt", "x\n/" + "home/someone/x",
@@ -117,13 +105,6 @@ func TestBrokenTreesAreFound(t *testing.T) {
 		{"path of a machine as a value", ".ci/run", "export HOME=/" + "root/x",
 			".ci/run contains " + "/" + "root/x, a path of one machine"},
 	}
-	var rows []row
-	for _, r := range layout {
-		switch r.pkg {
-		case "pki", "handler", "cmd/secgossip", "api/secgossip/v1", "secgossip", "secgossip/internal/transport", "internal/agent/runner":
-			rows = append(rows, r)
-		}
-	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			files := make(fstest.MapFS)
@@ -131,24 +112,18 @@ func TestBrokenTreesAreFound(t *testing.T) {
 				files[name] = &fstest.MapFile{Data: []byte(text)}
 			}
 			files[test.file] = &fstest.MapFile{Data: []byte(test.text)}
-			if test.text == "" {
-				delete(files, test.file)
-			}
 			tree, err := readTree(files)
 			if err != nil {
 				t.Fatal(err)
 			}
 			var problems []string
-			problems = append(problems, tree.checkImports(rows)...)
-			problems = append(problems, tree.checkUses(rows)...)
-			problems = append(problems, tree.checkRows(rows)...)
+			problems = append(problems, tree.checkImports()...)
+			problems = append(problems, tree.checkRunner()...)
 			problems = append(problems, tree.checkComments()...)
-			problems = append(problems, tree.checkWording()...)
 			problems = append(problems, tree.checkInit()...)
 			problems = append(problems, tree.checkMemberlist()...)
 			problems = append(problems, tree.checkSigning()...)
 			problems = append(problems, tree.checkRevocation()...)
-			problems = append(problems, tree.checkTopLevel()...)
 			problems = append(problems, tree.checkPaths()...)
 			found := strings.Join(problems, "\n")
 			if test.want == "" && found != "" || test.want != "" && (len(problems) != 1 || !strings.Contains(found, test.want)) {

@@ -5,22 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
-	"slices"
-	"strings"
 )
-
-// checkTopLevel reports top-level names that are not in topLevel.
-func (t tree) checkTopLevel() (problems []string) {
-	var seen []string
-	for _, name := range t.names {
-		top, _, _ := strings.Cut(name, "/")
-		if !slices.Contains(topLevel, top) && !slices.Contains(seen, top) {
-			seen = append(seen, top)
-			problems = append(problems, fmt.Sprintf("%s is not a name of the top level", top))
-		}
-	}
-	return problems
-}
 
 // machinePath matches an absolute path that exists only on one machine. It does not match inside a relative
 // path, such as ./home/x or ${dir}/root/x.

@@ -3,6 +3,7 @@ package arch
 import (
 	"fmt"
 	"go/ast"
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -10,24 +11,53 @@ import (
 	"strings"
 )
 
-// checkImports reports imports that the row of a package does not allow, and packages without a row.
-func (t tree) checkImports(rows []row) (problems []string) {
-	table := make(map[string]row)
-	for _, r := range rows {
-		table[r.pkg] = r
+// layersPage has a table of folders. Imports lead downwards in that table.
+const layersPage = "docs/architecture.md"
+
+// layers maps a folder to its row in the table of layersPage.
+type layers map[string]int
+
+func (t tree) readLayers() (layers, error) {
+	page, err := fs.ReadFile(t.files, layersPage)
+	_, table, _ := strings.Cut(string(page), "| folder |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	l := make(layers)
+	for row, line := range strings.Split(table, "\n| ")[1:] {
+		folders, _, _ := strings.Cut(line, " |")
+		for folder := range strings.SplitSeq(folders, ", ") {
+			l[strings.Trim(folder, "`")] = row
+		}
+	}
+	return l, err
+}
+
+// findRow returns the row of the innermost listed folder that contains a package, or -1.
+func (l layers) findRow(pkg string) int {
+	for ; pkg != "."; pkg = path.Dir(pkg) {
+		if row, ok := l[pkg]; ok {
+			return row
+		}
+	}
+	return -1
+}
+
+// checkImports reports imports that lead to a higher layer or break a rule. A folder that the page does not list is
+// above all layers.
+func (t tree) checkImports() (problems []string) {
+	layers, err := t.readLayers()
+	if err != nil {
+		return []string{err.Error()}
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.packages)) {
-		pkg := t.packages[name]
-		r, known := table[name]
-		if !known && len(pkg.product()) > 0 {
-			problems = append(problems, fmt.Sprintf("%s has no row in the layout", name))
-			continue
-		}
-		for _, file := range pkg.files {
+		for _, file := range t.packages[name].files {
 			for _, spec := range file.syntax.Imports {
 				imported, _ := strconv.Unquote(spec.Path.Value) // the parser has validated the literal
-				if problem := r.checkImport(imported, file.test); problem != "" {
-					problems = append(problems, fmt.Sprintf("%s: %s imports %s, %s", file.path, name, imported, problem))
+				reason := forbiddenEverywhere[imported]
+				if reason == "" && !file.test {
+					reason = layers.checkImport(name, imported)
+				}
+				if reason != "" {
+					problems = append(problems, fmt.Sprintf("%s must not import %s: %s", file.path, imported, reason))
 				}
 			}
 		}
@@ -35,28 +65,43 @@ func (t tree) checkImports(rows []row) (problems []string) {
 	return problems
 }
 
-// checkUses reports uses of names that row.allowedNames does not allow. It applies only to imported packages
-// that can open sockets. It compares names and not types.
-func (t tree) checkUses(rows []row) (problems []string) {
-	for _, r := range rows {
-		if r.allowedNames == nil || t.packages[r.pkg] == nil {
+// checkImport returns why a package must not have an import, or "".
+func (l layers) checkImport(pkg, imported string) string {
+	first, _, _ := strings.Cut(imported, "/")
+	isStandard := !strings.Contains(first, ".")
+	imported, isOurs := strings.CutPrefix(imported, module+"/")
+	if isOurs && l.findRow(imported) < l.findRow(pkg) {
+		return "imports lead downwards in the table of " + layersPage
+	}
+	for _, r := range rules {
+		if imported == "net/netip" || !slices.Contains(strings.Fields(r.packages), pkg) {
 			continue
 		}
-		for _, file := range t.packages[r.pkg].product() {
-			for _, spec := range file.syntax.Imports {
-				imported, _ := strconv.Unquote(spec.Path.Value)
-				ours, isOurs := strings.CutPrefix(imported, module+"/")
-				if !isOurs || !t.reachesNet(ours, make(map[string]bool)) {
-					continue
-				}
-				local := path.Base(ours)
-				if spec.Name != nil {
-					local = spec.Name.Name
-				}
-				for _, name := range namesOf(file.syntax, local) {
-					if !slices.Contains(strings.Fields(r.allowedNames[ours]), name) {
-						problems = append(problems, fmt.Sprintf("%s uses %s.%s: that package can open sockets, and the layout does not allow this name", file.path, local, name))
-					}
+		if isUnder(imported, r.forbidden) || !isStandard && r.only != "" && !isUnder(imported, r.only) {
+			return r.reason
+		}
+	}
+	return ""
+}
+
+// checkRunner reports names that the runner uses although runnerNames lacks them. It compares names and not types.
+func (t tree) checkRunner() (problems []string) {
+	for _, file := range t.packages[runner].product() {
+		for _, spec := range file.syntax.Imports {
+			imported, _ := strconv.Unquote(spec.Path.Value)
+			ours, isOurs := strings.CutPrefix(imported, module+"/")
+			if !isOurs || !t.reachesNet(ours, make(map[string]bool)) {
+				continue
+			}
+			local := path.Base(ours)
+			if spec.Name != nil {
+				local = spec.Name.Name
+			}
+			for _, name := range namesOf(file.syntax, local) {
+				if !slices.Contains(strings.Fields(runnerNames[ours]), name) {
+					problems = append(problems, fmt.Sprintf(
+						"%s uses %s.%s: that package can open sockets, and runnerNames lacks this name",
+						file.path, local, name))
 				}
 			}
 		}
@@ -102,33 +147,6 @@ func namesOf(file *ast.File, local string) (names []string) {
 	return names
 }
 
-// checkImport returns why an import is not allowed, or "". A test may import every package of this module,
-// and testModules.
-func (r row) checkImport(imported string, test bool) string {
-	const no = "which the layout does not allow"
-	if reason, bad := forbiddenEverywhere[imported]; bad {
-		return no + " anywhere: " + reason
-	}
-	ours, isOurs := strings.CutPrefix(imported, module+"/")
-	first, _, _ := strings.Cut(imported, "/")
-	switch {
-	case ours == "internal/problem": // each package may report problems
-		return ""
-	case isOurs && !test && !slices.Contains(strings.Fields(r.ownImports), ours):
-		return no
-	case isOurs:
-		return ""
-	case strings.Contains(first, "."):
-		if isUnder(imported, r.externalImports) || test && isUnder(imported, testModules) {
-			return ""
-		}
-		return no
-	case !test && imported != "net/netip" && isUnder(imported, r.forbiddenImports):
-		return no
-	}
-	return ""
-}
-
 // isUnder reports whether name equals one of the space-separated paths or is below one of them.
 func isUnder(name, paths string) bool {
 	return slices.ContainsFunc(strings.Fields(paths), func(path string) bool {
@@ -136,11 +154,13 @@ func isUnder(name, paths string) bool {
 	})
 }
 
-// checkRows reports rows whose package does not exist.
-func (t tree) checkRows(rows []row) (problems []string) {
-	for _, r := range rows {
-		if t.packages[r.pkg] == nil {
-			problems = append(problems, fmt.Sprintf("the layout has a row for %s, which is no package", r.pkg))
+// checkRules reports packages of the rules that do not exist, because a renamed package would lose its rule.
+func (t tree) checkRules() (problems []string) {
+	for _, r := range rules {
+		for pkg := range strings.FieldsSeq(r.packages) {
+			if t.packages[pkg] == nil {
+				problems = append(problems, fmt.Sprintf("a rule names %s, which is no package", pkg))
+			}
 		}
 	}
 	return problems
