@@ -354,8 +354,8 @@ var generalRemovals = []removal{
 	{
 		id: "C22", effect: "a revocation needs no keeper's signature",
 		file: "secgossip/internal/epochs/revocations.go", test: "TestEvictedKeeperCannotShutOutOtherNodes", testDir: "secgossip",
-		old: " || !keeper.HasRole(pki.RoleKeeper)",
-		new: "",
+		old: "!trust.IsKeeper(keeper)",
+		new: "false",
 	},
 	{
 		id: "C23", effect: "an older record, with its older version, replaces a newer record",

@@ -102,6 +102,9 @@ func (r *Revocations) parseRevocationsFileLocked(body []byte) error {
 		if err := cmp.Or(parseErr, err); err != nil {
 			return err
 		}
+		if keeper.Kind != pki.KindNode || !keeper.HasRole(pki.RoleKeeper) {
+			return errNotKeeper
+		}
 		revocation, err := verifyRevocationSignature(r.config.Trust, signed, pair[1], keeper)
 		if err != nil {
 			return err
