@@ -57,6 +57,20 @@ func (d dispatcher) UnauthenticatedCounts() map[string]uint64 {
 	return d.config.UnauthenticatedCounts()
 }
 
+// Calls of the views; see members.SharedState.
+
+func (d dispatcher) KeysDigest() []byte {
+	sum, _ := d.revocations.Checksum()
+	commitment := d.ledger.InstallStatement(d.ledger.PrimaryEpoch()).Commitment
+	return slices.Concat(sum[:], commitment[:])
+}
+
+func (d dispatcher) ValuesDigest() [wire.ValuesDigestSize]byte { return d.valueStore.Digest() }
+
+func (d dispatcher) CompareValues(member *guard.Peer, digest [wire.ValuesDigestSize]byte) {
+	d.values.CompareDigest(member, digest)
+}
+
 // Requests of members; see requests.Source.
 
 // Payload returns the tags, long reply or large payload with this digest, or nil.

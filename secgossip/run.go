@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/values"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // loadState loads the state of the previous run, and signs the node's record. The port is already open, which
@@ -76,6 +77,9 @@ func (n *Node) runParts() error {
 		n.saveFiles,
 	} {
 		n.tasks.Go(func() { run(n.ctx) })
+	}
+	if n.config.version.HasFeature(wire.Views) {
+		n.tasks.Go(func() { n.views.Run(n.ctx) })
 	}
 	n.tasks.Go(n.rotator.RunKeeperTasks)
 	return nil

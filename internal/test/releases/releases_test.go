@@ -31,7 +31,7 @@ var (
 )
 
 // todaysProtocol is the protocol version of the current build.
-const todaysProtocol = "1.10"
+const todaysProtocol = "1.11"
 
 // runFunc lets one lab.Binary wrap the Run of another, so that each removes its program after the tests.
 type runFunc func() int

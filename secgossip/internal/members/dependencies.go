@@ -94,6 +94,7 @@ type Transport interface {
 	// ReassignedEndpoint returns an endpoint of a node where a dial was closed before the handshake. Another host
 	// may have that address now. Each such dial is reported once.
 	ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool)
+	HasAccepted(member *guard.Peer) bool
 	AcceptsConnections(member *guard.Peer) bool
 	// RefusesConnections reports whether every endpoint of a member refuses connections, although the member
 	// accepted them before.

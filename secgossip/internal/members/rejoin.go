@@ -204,19 +204,13 @@ func (f *Finder) nextAbsent() *guard.Peer {
 	return absent[0]
 }
 
-// nextDiallable returns a random member that accepts connections if a push/pull is overdue, and otherwise nil. Only a
-// push/pull replaces lost gossip about a member.
+// nextDiallable returns a random member that accepts connections if a push/pull is overdue, and otherwise nil. Members
+// before protocol 1.11 compare no views, so only the periodic push/pull replaces their lost gossip.
 func (f *Finder) nextDiallable() *guard.Peer {
 	if !f.states.IsPushPullOverdue() {
 		return nil
 	}
-	diallable := slices.DeleteFunc(slices.Clone(f.members.Peers()), func(p *guard.Peer) bool {
-		return !f.members.transport.AcceptsConnections(p)
-	})
-	if len(diallable) == 0 {
-		return nil
-	}
-	return diallable[rand.IntN(len(diallable))]
+	return pickPeer(f.members.Peers(), f.members.transport.AcceptsConnections)
 }
 
 func (f *Finder) hasRecentPacket(p *guard.Peer) bool {
@@ -291,7 +285,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 		request := []guard.Message{f.claims.NewReturnRequest(p)}
 		f.members.transport.SendUntracked(p, guard.EncodePacket(request), nil)
 	}
-	err := f.states.PushPull(string(p.Name) + "/" + p.VirtualAddr.String())
+	err := f.states.PushPull(addressOf(p))
 	if err == nil {
 		if before != StatusAlive {
 			f.config.Logger.Debug("node is reachable again", slog.String("node", string(p.Name)))
@@ -327,3 +321,6 @@ func (f *Finder) isLiveEndpoint(endpoint netip.AddrPort) bool {
 			return f.members.transport.PeerStatus(p).Endpoint == endpoint
 		})
 }
+
+// addressOf returns the address of a node for StateExchange.PushPull.
+func addressOf(p *guard.Peer) string { return string(p.Name) + "/" + p.VirtualAddr.String() }

@@ -34,6 +34,7 @@ const (
 
 // recordTags stores the tags from a member's memberlist metadata, and requests a download if they are incomplete.
 func (l *List) recordTags(m *memberlist.Node) {
+	l.states.updateState(m.Name, func(member *state) { member.metadataDigest = sha256.Sum256(m.Meta) })
 	if m.Name == string(l.config.Name) {
 		l.states.setTags(m.Name, l.config.Tags.CurrentTags(), tagsReference{})
 		return

@@ -49,11 +49,15 @@ func (s *session) isPortOpen() bool {
 	return s.port.hasAccepted.Load() || !s.peer.Load().Record.Version().HasFeature(wire.PortCheck)
 }
 
-// AcceptsConnections is like CanDial, but also requires that a connection to this run of the member has succeeded. So
-// it excludes a member behind NAT that this node has not dialled yet.
-func (t *Transport) AcceptsConnections(member *guard.Peer) bool {
+// HasAccepted reports whether a connection to this run of the member has succeeded. An outage does not change that.
+func (t *Transport) HasAccepted(member *guard.Peer) bool {
 	p := t.sessions.get(member.Name)
-	return p != nil && p.isPortOpen() && t.CanDial(member)
+	return p != nil && p.isPortOpen()
+}
+
+// AcceptsConnections is like CanDial, but excludes a member behind NAT that this node has not dialled yet.
+func (t *Transport) AcceptsConnections(member *guard.Peer) bool {
+	return t.HasAccepted(member) && t.CanDial(member)
 }
 
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.

@@ -61,7 +61,7 @@ func (x *Exchange) awaitConfirmations(ctx context.Context, arrivals <-chan confi
 	for len(confirmed) < needed || slices.ContainsFunc(keepers, isAwaited) {
 		select {
 		case c := <-arrivals:
-			if c.digest == x.config.Store.digest() { // otherwise the digest may be from before the value
+			if c.digest == x.config.Store.Digest() { // otherwise the digest may be from before the value
 				confirmed[c.member] = true
 			}
 		case <-ctx.Done():

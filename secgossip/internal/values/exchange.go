@@ -130,16 +130,16 @@ func (x *Exchange) Run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		x.renewSignatures()
-		count := 1
 		if rounds > 0 {
-			count = fanout
+			x.sendDigest(x.pickMembers(fanout)...)
+		} else if !x.config.Members.Understand(wire.Views) { // views carry the digest too
+			x.sendDigest(x.pickMembers(1)...)
 		}
-		x.sendDigest(x.pickMembers(count)...)
 	}
 }
 
 func (x *Exchange) sendDigest(members ...*guard.Peer) {
-	digest := x.config.Store.digest()
+	digest := x.config.Store.Digest()
 	for _, member := range members {
 		_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:]) // the next digest replaces a lost one
 	}
@@ -171,15 +171,20 @@ func (x *Exchange) liveKeepers() (keepers []*guard.Peer) {
 	return keepers
 }
 
-// receiveDigest queues a sync with a member whose digest differs from the local digest.
 func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	if len(payload) != wire.ValuesDigestSize {
 		return guard.ErrMalformed
 	}
-	if [32]byte(payload) == x.config.Store.digest() {
+	x.CompareDigest(from, [wire.ValuesDigestSize]byte(payload))
+	return nil
+}
+
+// CompareDigest queues a sync with a member whose digest differs from the local digest.
+func (x *Exchange) CompareDigest(from *guard.Peer, digest [wire.ValuesDigestSize]byte) {
+	if digest == x.config.Store.Digest() {
 		x.lag.noteAgreement(from.Name)
-		x.confirmations.publish(confirmation{from.Name, [32]byte(payload)})
-		return nil
+		x.confirmations.publish(confirmation{from.Name, digest})
+		return
 	}
 	x.lag.noteDifference(from.Name, time.Now())
 	if _, isSyncing := x.syncing.Load(from.Name); !isSyncing {
@@ -188,7 +193,6 @@ func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []
 		default:
 		}
 	}
-	return nil
 }
 
 // syncCandidates syncs with the members that receiveDigest queues, until ctx ends. A member that does not answer
@@ -206,8 +210,8 @@ func (x *Exchange) syncCandidates(ctx context.Context) {
 			pause, endPause := context.WithCancel(ctx)
 			running.Go(func() {
 				defer func() { <-slots }()
-				before := x.config.Store.digest()
-				if x.syncCandidate(ctx, member); x.config.Store.digest() != before {
+				before := x.config.Store.Digest()
+				if x.syncCandidate(ctx, member); x.config.Store.Digest() != before {
 					endPause()
 				}
 			})

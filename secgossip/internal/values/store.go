@@ -77,8 +77,8 @@ func sortByName(byName map[string]*Value) []*Value {
 	return slices.SortedFunc(maps.Values(byName), func(a, b *Value) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// digest returns the SHA-256 of the digests of all values.
-func (s *Store) digest() [32]byte {
+// Digest returns the SHA-256 of the digests of all values.
+func (s *Store) Digest() [32]byte {
 	hash := sha256.New()
 	for _, v := range s.List() {
 		hash.Write(v.Digest[:])

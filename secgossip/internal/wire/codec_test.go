@@ -94,6 +94,7 @@ func FuzzForwardHasOneEncoding(f *testing.F)                  { fuzzCodec(f, "fo
 func FuzzPartsRequestHasOneEncoding(f *testing.F)             { fuzzCodec(f, "ask parts") }
 func FuzzPartHasOneEncoding(f *testing.F)                     { fuzzCodec(f, "part") }
 func FuzzOfferHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "offer") }
+func FuzzViewHasOneEncoding(f *testing.F)                     { fuzzCodec(f, "view") }
 func FuzzSightingHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "sighting") }
 
 func fuzzCodec(f *testing.F, name string) {

@@ -435,6 +435,12 @@ func codecs() []codec {
 			o, err := ParseOffer(raw)
 			return o.Append(nil), err
 		}},
+		{name: "view", example: func(testing.TB) []byte {
+			return View{Members: [MembersDigestSize]byte{1}, Values: [ValuesDigestSize]byte{2}, IsAnswer: true}.Append(nil)
+		}, roundTrip: func(raw []byte) ([]byte, error) {
+			v, err := ParseView(raw)
+			return v.Append(nil), err
+		}},
 		{name: "sighting", example: func(testing.TB) []byte {
 			return Sighting{Millis: 1, Random: [8]byte{2}, Source: netip.MustParseAddr("203.0.113.3")}.Append(nil)
 		}, roundTrip: func(raw []byte) ([]byte, error) {

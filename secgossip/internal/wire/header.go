@@ -55,11 +55,13 @@ const (
 	PacketReverse PacketType = 32 // empty; asks the receiver to open a stream to the sender
 
 	PacketValue PacketType = 33 // a value that the sender has signed
+
+	PacketView PacketType = 34 // a View
 )
 
 // IsKnown reports whether t is a defined packet type.
 func (t PacketType) IsKnown() bool {
-	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketValue
+	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketView
 }
 
 // A Header is the decrypted first block of a datagram. It contains the values that the receiver needs to

@@ -1,0 +1,165 @@
+package members
+
+import (
+	"context"
+	"crypto/sha256"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+const (
+	// viewInterval is the time between two views that a node sends by itself.
+	viewInterval = 2 * time.Second
+
+	// viewPause is the time between two comparisons, so that a member cannot keep a node busy with digests.
+	viewPause = 100 * time.Millisecond
+
+	// smallCluster is the number of members up to which a push/pull is so cheap that a node never postpones it.
+	smallCluster = 8
+
+	// membersPerViewInterval is the number of members that extend the result of quietTime by viewInterval.
+	membersPerViewInterval = 32
+)
+
+// Views replaces lost gossip. A view is a digest of the state on which all members agree. Each node sends its view to
+// random members, and nodes with different views start a push/pull. Protocol 5.16.
+type Views struct {
+	members  *List
+	states   StateExchange
+	shared   SharedState
+	received chan receivedView // a further view is dropped
+
+	// Only Run uses the next fields.
+	digest              [wire.MembersDigestSize]byte
+	changedAt, syncedAt time.Time
+}
+
+// SharedState holds the parts of a view that belong to other packages.
+type SharedState interface {
+	// KeysDigest identifies the revocations, the trust lists and the primary epoch.
+	KeysDigest() []byte
+	ValuesDigest() [wire.ValuesDigestSize]byte
+	// CompareValues starts a sync of the values if the digest of a member differs. It must not block.
+	CompareValues(member *guard.Peer, digest [wire.ValuesDigestSize]byte)
+}
+
+type receivedView struct {
+	wire.View
+	sender *guard.Peer
+}
+
+// NewViews returns a Views. Call Run when the transport has started.
+func NewViews(members *List, states StateExchange, shared SharedState) *Views {
+	return &Views{members: members, states: states, shared: shared, received: make(chan receivedView, 1)}
+}
+
+// Receive queues the view of a member.
+func (v *Views) Receive(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+	view, err := wire.ParseView(payload)
+	if err != nil {
+		return guard.ErrMalformed
+	}
+	select {
+	case v.received <- receivedView{view, from}:
+	default:
+	}
+	return nil
+}
+
+// Run sends and compares views until ctx ends.
+func (v *Views) Run(ctx context.Context) {
+	var syncs sync.WaitGroup
+	defer syncs.Wait()
+	ticker := time.NewTicker(viewInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			if to := pickPeer(v.members.Peers(), readsViews); to != nil {
+				v.sendView(to, v.updateView())
+			}
+		case other := <-v.received:
+			if p := v.compareView(other); p != nil {
+				syncs.Go(func() { _ = v.states.PushPull(addressOf(p)) }) // after an error, the next view differs too
+			}
+			retry.Sleep(ctx, viewPause)
+		}
+	}
+}
+
+func readsViews(p *guard.Peer) bool { return p.Record.Version().HasFeature(wire.Views) }
+
+func (v *Views) sendView(to *guard.Peer, view wire.View) {
+	_ = v.members.transport.Send(to, wire.PacketView, view.Append(nil)) // the next view replaces a lost view
+}
+
+// compareView answers a view that differs. It returns the member for a push/pull, or nil if none is due.
+func (v *Views) compareView(other receivedView) *guard.Peer {
+	v.shared.CompareValues(other.sender, other.Values)
+	own := v.updateView()
+	if own != other.View && !other.IsAnswer {
+		own.IsAnswer = true
+		v.sendView(other.sender, own)
+	}
+	quiet := v.quietTime()
+	if own.Members == other.Members || v.members.config.LocalNode.IsLeaving() ||
+		time.Since(v.changedAt) < quiet || time.Since(v.syncedAt) < max(quiet, viewInterval/2) {
+		return nil
+	}
+	v.syncedAt = time.Now()
+	if hasAccepted := v.members.transport.HasAccepted; !hasAccepted(other.sender) {
+		if p := pickPeer(v.members.Peers(), hasAccepted); p != nil {
+			return p // the sender may be behind NAT
+		}
+	}
+	return other.sender
+}
+
+// quietTime returns how long a node starts no push/pull after a push/pull or a change of its view. In a large cluster,
+// a push/pull is expensive, and views differ whenever gossip is on its way.
+func (v *Views) quietTime() time.Duration {
+	count := v.members.Count()
+	if count <= smallCluster {
+		return 0
+	}
+	intervals := 1 + count/membersPerViewInterval
+	if v.members.IsStarved(time.Now()) {
+		intervals *= starvedRejoinIntervals
+	}
+	return time.Duration(intervals) * viewInterval
+}
+
+// updateView returns the present view of this node, and records the time of a change.
+func (v *Views) updateView() wire.View {
+	hash := sha256.New()
+	hash.Write(v.shared.KeysDigest())
+	var entry []byte
+	for _, p := range v.members.config.Roster.ValidPeers() {
+		member := v.members.states.copyState(string(p.Name))
+		if member.status == StatusAlive && !v.members.states.isSuspect(string(p.Name)) {
+			entry = append(append(entry[:0], p.Digest[:]...), member.metadataDigest[:]...)
+			hash.Write(entry)
+		}
+	}
+	if digest := [wire.MembersDigestSize]byte(hash.Sum(nil)); digest != v.digest {
+		v.digest, v.changedAt = digest, time.Now()
+	}
+	return wire.View{Members: v.digest, Values: v.shared.ValuesDigest()}
+}
+
+// pickPeer returns a random peer that meets a condition, or nil.
+func pickPeer(peers []*guard.Peer, isWanted func(*guard.Peer) bool) *guard.Peer {
+	peers = slices.DeleteFunc(slices.Clone(peers), func(p *guard.Peer) bool { return !isWanted(p) })
+	if len(peers) == 0 {
+		return nil
+	}
+	return peers[rand.IntN(len(peers))]
+}
