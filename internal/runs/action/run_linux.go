@@ -79,8 +79,8 @@ func (a Action) runAsChild(ctx context.Context) (Outcome, []byte) {
 		return Outcome{ExitCode: state.ExitCode()}, output
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return NotCompleted("killed: it took too long"), output
-	case context.Cause(ctx) == ErrCancelled:
-		return NotCompleted(ErrCancelled.Error()), output
+	case context.Cause(ctx) == ErrCancelled, context.Cause(ctx) == errServiceStopped:
+		return NotCompleted(context.Cause(ctx).Error()), output
 	case ctx.Err() != nil:
 		return NotCompleted("killed: the agent is stopping"), output
 	}

@@ -1,6 +1,7 @@
 package action
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strconv"
 	"strings"
 	"syscall"
@@ -56,6 +58,10 @@ const (
 	maxReport = maxOutcome + 2*maxOutput // base64 expands three bytes to four
 	orderName = "secgossip-action"
 
+	// startMark precedes the report. The service writes it before it starts the command, so only an empty pipe proves
+	// that the command has not started. Agents of earlier releases skip it as white space.
+	startMark = "\n"
+
 	// stopGraceTime is how long a stopping agent waits for an action. Without this limit, an action that
 	// restarts the agent would cause a deadlock.
 	stopGraceTime = 10 * time.Second
@@ -73,6 +79,9 @@ func isRootSystemdService() bool {
 
 // errNotStarted is returned if systemd has not started the action and never will.
 var errNotStarted = errors.New("systemd has not run it")
+
+// errServiceStopped ends a command if systemd stops its service, for example at a shutdown.
+var errServiceStopped = errors.New("killed: systemd has stopped it")
 
 // runAsService asks systemd to run an action, and waits for the report. It stops waiting when ctx ends, or
 // stopGraceTime after stopping is closed. The action then continues. If the cause of ctx is ErrCancelled, it ends the
@@ -136,6 +145,7 @@ func (a Action) runAsService(
 	unix.Close(orders)
 	unix.Close(pipe[1])
 	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // blocks until the service closes the pipe
+	text, hasStarted := bytes.CutPrefix(text, []byte(startMark))
 	var r serviceReport
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -144,6 +154,8 @@ func (a Action) runAsService(
 		return serviceReport{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
 	case err != nil:
 		return serviceReport{}, fmt.Errorf("waiting for the report of systemd: %w", err)
+	case len(text) == 0 && hasStarted:
+		return serviceReport{}, errors.New("its service was killed, so its result is unknown")
 	case len(text) == 0:
 		return serviceReport{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(output)), startErr)
 	}
@@ -215,6 +227,14 @@ func runService(agent, orders, reports string) error {
 	}
 	ctx, stopTimer := context.WithTimeout(ctx, o.Limit)
 	defer stopTimer()
+	// Systemd signals only this process. The command must end too, or it could overlap with its next run.
+	stopped, stopSignals := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stopSignals()
+	defer context.AfterFunc(stopped, func() { cancel(errServiceStopped) })()
+	// After EPIPE, the agent has stopped waiting, and does not start the command itself.
+	if _, err := to.WriteString(startMark); err != nil && !errors.Is(err, syscall.EPIPE) {
+		return err
+	}
 	var r serviceReport
 	r.Outcome, r.Output = Action{Line: o.Line}.runAsChild(ctx)
 	text, err := json.Marshal(r)
