@@ -11,9 +11,9 @@ groups:
     annotations:
       summary: "Cluster {{ $labels.job }} has {{ $value }} problems: {{ or $labels.code $labels.kind }}"
       action: "`secgossip status`, on any host, names each with its next step"
-  # The alert lasts for 30 days at most. It ends an hour after Prometheus has lost the last target of the job.
+  # The alert lasts for an hour, and for up to 30 days while the job has a target. It reads no history of other jobs.
   - alert: SecgossipNoAgent
-    expr: count by (job) (last_over_time(secgossip_build_info[30d])) unless count by (job) (secgossip_build_info) unless (count by (job) (last_over_time(up[30d])) unless count by (job) (last_over_time(up[1h])))
+    expr: (count by (job) (last_over_time(secgossip_build_info[1h])) or (count by (job) (last_over_time(secgossip_build_info[30d])) and on (job) up)) unless count by (job) (secgossip_build_info)
     for: 5m
     labels: {severity: critical}
     annotations:

@@ -32,6 +32,10 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 		}
 	}
 
+	if out, err := h["web-1"].Run("secgossip", "event", "--wait=done", "deploy", "other/../v1.2.3"); err == nil {
+		t.Errorf("a release name with a path was downloaded, want a failure: %s", out)
+	}
+
 	// A later handler does not inherit the network.
 	h["web-1"].Write("etc/secgossip/handlers/fetch", "#!/bin/sh\ncurl -fsS "+site+"\n", 0o755)
 	h["web-1"].Await("the refusal of the network", func() (string, bool) {

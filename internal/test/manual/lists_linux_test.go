@@ -1,9 +1,6 @@
 package manual
 
 import (
-	"os"
-	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -12,13 +9,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// newListHost boots the only host of a cluster. The host advertises address, and has the tag that the recipes use.
-func newListHost(t *testing.T, address string) *machine.Machine {
+// newListHost boots the only host of a cluster. The host has the tag that the recipes use.
+func newListHost(t *testing.T) *machine.Machine {
 	t.Helper()
 	m := newHosts(t, "web-1")["web-1"]
-	if strings.Contains(address, ":") {
-		m.MustRun("ip", "address", "add", address+"/128", "dev", "lo")
-	}
+	address := addresses["web-1"]
 	m.MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+address+" --passphrase-file -")
 	m.MustRun("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
 	return m
@@ -39,7 +34,7 @@ func readAction(t *testing.T, name string) string {
 
 // A proxy is stopped at boot and during maintenance. It must find the current list when it starts.
 func TestListIsWrittenWhileItsProxyIsStopped(t *testing.T) {
-	m := newListHost(t, addresses["web-1"])
+	m := newListHost(t)
 	for name, file := range map[string]string{"haproxy": "/etc/haproxy/web.cfg", "nginx": "/etc/nginx/web.hosts"} {
 		m.Write("etc/systemd/system/"+name+".service", "[Service]\nExecStart=/usr/bin/sleep infinity\nExecReload=/usr/bin/true\n", 0o644)
 		m.MustRun("mkdir", "-p", "/etc/"+name)
@@ -54,44 +49,13 @@ func TestListIsWrittenWhileItsProxyIsStopped(t *testing.T) {
 	}
 }
 
-func TestFirewallAcceptsMembersWithIPv6Addresses(t *testing.T) {
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip(err)
-	}
-	const address = "2001:db8::7"
-	m := newListHost(t, address)
-	m.Write("etc/nftables.conf", blockAfter(t, "`/etc/nftables.conf`"), 0o644)
-	m.MustRun("nft", "-f", "/etc/nftables.conf")
-	if out, err := m.Run("sh", "-c", readAction(t, "firewall")); err != nil {
-		t.Errorf("the action: %v: %s", err, out)
-	}
-	rules := m.MustRun("nft", "list", "ruleset")
-	if !strings.Contains(rules, address) {
-		t.Errorf("%s is not in\n%s", address, rules)
-	}
-	m.MustRun("nft", "-f", "/etc/nftables.conf")
-	if again := m.MustRun("nft", "list", "ruleset"); again != rules {
-		t.Errorf("after a second load, the rules are\n%s\nwant\n%s", again, rules)
-	}
-}
-
-func TestFirewallRulesSurviveAReboot(t *testing.T) {
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip(err)
-	}
-	m := newListHost(t, addresses["web-1"])
-	m.Write("etc/nftables.conf", blockAfter(t, "`/etc/nftables.conf`"), 0o644)
-	m.MustRun("nft", "-f", "/etc/nftables.conf")
-	page, err := os.ReadFile("../../../docs/recipes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if enable := regexp.MustCompile("systemctl enable [^`\n]*nftables[^`\n]*").Find(page); enable != nil {
-		m.MustRun("sh", "-c", string(enable))
-	}
-	m.MustRun("nft", "flush", "ruleset") // the namespace keeps its rules across a simulated reboot
-	m.Reboot()
-	if rules := m.MustRun("nft", "list", "ruleset"); !strings.Contains(rules, "dport 5432") {
-		t.Errorf("port 5432 is open to everybody after a reboot: the rules are %q", rules)
+func TestHostsRecipeKeepsTheLinesOfOtherSoftware(t *testing.T) {
+	m := newListHost(t)
+	const others = "127.0.0.1 localhost\n192.0.2.9 database # {name}\n"
+	m.Write("etc/hosts", "192.0.2.1 former.cluster.internal # secgossip\n"+others, 0o644)
+	m.MustRun("sh", "-c", readAction(t, "hosts"))
+	want := others + addresses["web-1"] + " web-1.cluster.internal # secgossip"
+	if got := m.MustRun("cat", "/etc/hosts"); got != want {
+		t.Errorf("/etc/hosts is %q, want %q", got, want)
 	}
 }

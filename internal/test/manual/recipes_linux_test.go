@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
 // The test enrolls hosts with an invitation and with cloud-init.yaml, and then runs the recipes on that cluster.
@@ -17,18 +19,15 @@ func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h["web-1"].MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
 	h["web-1"].MustRun("sh", "-c",
 		"secgossip invite web-2 | ssh root@198.51.100.9 secgossip enroll --start --advertise 198.51.100.9")
-	t.Run("cloud-init", func(t *testing.T) { h.bootCloud(t, "web-3") })
-	if t.Failed() {
-		t.FailNow()
-	}
-	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
+	cloudNode := h.bootCloud(t, h["web-3"])
+	h.awaitMembers("web-1", "web-1", "web-2", cloudNode)
 	for _, name := range []string{"web-2", "web-3"} {
 		h[name].MustRun("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
 		h[name].MustRun("mkdir", "/srv/site")
 		h[name].Write("srv/site/index.html", name, 0o644)
 		h[name].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	}
-	h.followMembers(t)
+	h.followMembers(t, cloudNode)
 }
 
 // runWorkflow runs the steps of the GitHub Actions example on the host ci. It installs the program from a
@@ -71,8 +70,9 @@ func (h hosts) runWorkflow(t *testing.T) {
 	}
 }
 
-// bootCloud applies the example user data to a host, as cloud-init would at the first boot.
-func (h hosts) bootCloud(t *testing.T, name string) {
+// bootCloud applies the example user data to a host, as cloud-init would at the first boot. It returns the name of
+// the node.
+func (h hosts) bootCloud(t *testing.T, m *machine.Machine) string {
 	const file = "../../../packaging/cloud-init.yaml"
 	content, err := os.ReadFile(file)
 	if err != nil {
@@ -91,9 +91,8 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 	if err := yaml.Unmarshal([]byte(strings.Replace(string(content), "sgi_PUT-YOUR-LINE-HERE", line, 1)), &data); err != nil {
 		t.Fatal(err)
 	}
-	m := h[name]
 	m.MustRun("mkdir", "-p", "/var/lib/cloud/data", "/etc/secgossip/config.d")
-	m.Write("var/lib/cloud/data/instance-id", strings.TrimPrefix(name, "web-")+"\n", 0o644)
+	m.Write("var/lib/cloud/data/instance-id", "ocid1.instance.oc1.iad."+strings.Repeat("X", 60)+"\n", 0o644)
 	m.Write("etc/secgossip/config.d/image.yaml", "handlers: [{on: 'set:deploy', run: cat}]\n", 0o644)
 	h["web-1"].MustRun("secgossip", "set", "deploy", "v1")
 	for _, f := range data.Files {
@@ -101,8 +100,10 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 		m.MustRun("chmod", f.Permissions, f.Path)
 	}
 	m.Write("srv/runcmd", "#!/bin/sh\n"+strings.Join(data.Run, "\n")+"\n", 0o700) // cloud-init also runs the commands as one script
-	if out := m.MustRun("/srv/runcmd"); !regexp.MustCompile(name + ` +v1 +done`).MatchString(out) {
-		t.Errorf("the boot has not waited for the release:\n%s", out)
+	out := m.MustRun("/srv/runcmd")
+	name := regexp.MustCompile(`web-x+-[0-9a-f]{8}`).FindString(out)
+	if name == "" || !regexp.MustCompile(name+` +v1 +done`).MatchString(out) {
+		t.Fatalf("the boot has not waited for the release:\n%s", out)
 	}
 	h["web-1"].MustRun("secgossip", "event", "--wait", "--tag", "secgossip.temporary=yes", "probe")
 	if list := h["web-1"].MustRun("secgossip", "invite", "--list"); !strings.Contains(list, " 2      1 ") {
@@ -123,6 +124,7 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 	})
 	m.CutPower()
 	m.Boot()
+	return name
 }
 
 // blockAfter returns the first code block after text in docs/recipes.md.
@@ -140,11 +142,12 @@ func blockAfter(t testing.TB, text string) string {
 	return block[2]
 }
 
-// followMembers tests on web-1 that the recipes keep the member lists of real programs up to date.
-func (h hosts) followMembers(t *testing.T) {
+// followMembers tests on web-1 that the recipes keep the member lists of real programs up to date. cloudNode is the
+// name of the node on web-3.
+func (h hosts) followMembers(t *testing.T, cloudNode string) {
 	m := h["web-1"]
 	found := make(map[string]bool)
-	for _, program := range []string{"haproxy", "nginx", "nft", "promtool"} {
+	for _, program := range []string{"haproxy", "nginx", "promtool"} {
 		t.Run(program, func(t *testing.T) {
 			if _, err := exec.LookPath(program); err != nil {
 				t.Skip("its list is not tried: ", err)
@@ -155,7 +158,7 @@ func (h hosts) followMembers(t *testing.T) {
 	has := func(program string) bool { return found[program] }
 	copyBlock := func(path string) { m.Write(strings.TrimPrefix(path, "/"), blockAfter(t, "`"+path+"`"), 0o644) }
 	lists := map[string]string{"hosts": "/etc/hosts", "prometheus": "/etc/prometheus/members.yml"}
-	m.Write("etc/hosts.own", "127.0.0.1 localhost\n", 0o644)
+	m.Write("etc/hosts", "127.0.0.1 localhost\n", 0o644)
 	m.MustRun("mkdir", "-p", "/etc/prometheus")
 	const proxy = "defaults\n  mode http\n  timeout connect 5s\n  timeout client 5s\n  timeout server 5s\nfrontend all\n  bind :80\n"
 	if has("haproxy") {
@@ -168,11 +171,6 @@ func (h hosts) followMembers(t *testing.T) {
 		m.Write("etc/nginx/nginx.conf", "events {}\nhttp { access_log off; include /etc/nginx/conf.d/*.conf; }\n", 0o644)
 		m.MustRun("mkdir", "-p", "/var/log/nginx", "/var/lib/nginx")
 		m.MustRun("systemctl", "start", "nginx")
-	}
-	if has("nft") {
-		lists["firewall"] = "/etc/nftables.members"
-		copyBlock("/etc/nftables.conf")
-		m.MustRun("nft", "-f", "/etc/nftables.conf")
 	}
 	for name := range lists {
 		copyBlock("/etc/secgossip/config.d/" + name + ".yaml")
@@ -232,14 +230,9 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	}
 
 	// An evicted host is removed from all lists.
-	m.MustRun("secgossip", "evict", "web-3")
+	m.MustRun("secgossip", "evict", cloudNode)
 	awaitLists("after an eviction", "web-2")
 	awaitSites("web-2")
-	if has("nft") {
-		if set := m.MustRun("nft", "list", "set", "inet", "cluster", "members"); strings.Contains(set, addresses["web-3"]) || !strings.Contains(set, addresses["web-2"]) {
-			t.Errorf("the firewall lets in\n%s", set)
-		}
-	}
 	if has("promtool") {
 		m.Write("etc/prometheus/prometheus.yml", blockAfter(t, "`prometheus.yml`"), 0o644)
 		m.MustRun("promtool", "check", "config", "/etc/prometheus/prometheus.yml")

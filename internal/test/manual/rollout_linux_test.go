@@ -71,11 +71,11 @@ func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
 		addresses["web-1"]+":7373 && scp -rp job root@"+addresses["web-4"]+":ci")
 	for _, m := range h {
 		m.MustRun("mkdir", "/srv/app/releases/hangs")
-		m.Write("srv/app/releases/hangs/serve", `#!/usr/bin/python3
+		m.Write("srv/app/releases/hangs/serve", `exec python3 -c '
 import signal, socket
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
 server = socket.create_server(("", 8080))
-signal.pause()
+signal.pause()'
 `, 0o755)
 	}
 	job, count := deployJob{t, h}, h.startProxy(t)
@@ -114,7 +114,6 @@ func TestComposeRecipePassesOnlyAnImageTagToDocker(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h.run(t, "README.md", nil)
 	for _, m := range h {
-		m.MustRun("mkdir", "-p", "/etc/secgossip/config.d")
 		m.Write("usr/local/bin/docker", `#!/bin/sh
 case $4 in
 up) echo "$VERSION" >> /srv/images; [ "$VERSION" != broken ] ;;
@@ -129,6 +128,13 @@ esac
 		if err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: got %v and %s, want a failure with %q", text, err, out, want)
 		}
+	}
+	// A handler replaces its file with a link to a file of root.
+	h["web-1"].Write("srv/secret", "secret\n", 0o600)
+	h["web-1"].MustRun("sh", "-c",
+		"sed -i 's,cat >,ln -sf /srv/secret,' /etc/secgossip/config.d/deploy.yaml && secgossip reload")
+	if out, err := h["web-1"].Run("secgossip", "event", "--wait=done", "--node", "web-1", "deploy", "v3"); err == nil {
+		t.Errorf("the action has read a file of root, want a failure: %s", out)
 	}
 	for name, want := range map[string]string{"web-1": "v1\nbroken", "web-3": "v1"} {
 		if got := h[name].MustRun("cat", "/srv/images"); got != want {
