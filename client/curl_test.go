@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestCurlCommandsOfTheManualWork(t *testing.T) {
 	for _, program := range []string{"curl", "perl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
+			missing.Skipf(t, "%v", err)
 		}
 	}
 	page, err := os.ReadFile("../docs/api.md")

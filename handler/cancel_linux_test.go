@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // hangingDeploy is a script that prints its input, and hangs if the input begins with "hang".
@@ -220,7 +222,7 @@ func mountSmallDisk(t *testing.T) string {
 	needRoot(t)
 	dir := folder(t)
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=100,mode=755"); err != nil {
-		t.Skipf("cannot mount a file system: %v", err)
+		missing.SkipPrivilegedf(t, "cannot mount a file system: %v", err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 	return dir

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Short names for the most used fixtures.
@@ -53,7 +54,7 @@ func isEnforced(layers []Layer, name string) bool {
 func needConfinement(t testing.TB) {
 	t.Helper()
 	if !canConfineFiles() {
-		t.Skip("needs Landlock or namespaces: nothing here keeps handlers from files")
+		missing.Skipf(t, "needs Landlock or namespaces: nothing here keeps handlers from files")
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // loginVariable is set in the test process that has its own /etc/passwd and /etc/group.
@@ -31,7 +33,7 @@ func withOwnAccounts(t *testing.T) bool {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case cmd.ProcessState == nil || cmd.ProcessState.ExitCode() == 77:
-		t.Skipf("needs a mount namespace: %v: %s", err, out)
+		missing.SkipPrivilegedf(t, "needs a mount namespace: %v: %s", err, out)
 	case err != nil:
 		t.Errorf("%v: %s", err, out)
 	}

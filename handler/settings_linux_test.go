@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestLimitsAreThoseOfTheHandler(t *testing.T) {
@@ -83,7 +84,7 @@ func TestNetworkSettingControlsConnections(t *testing.T) {
 	skipIfShort(t)
 	bash, err := exec.LookPath("bash")
 	if err != nil {
-		t.Skip("bash, which can open a connection, is not here")
+		missing.Skipf(t, "bash, which can open a connection, is not here")
 	}
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {

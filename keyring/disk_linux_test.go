@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/disktest"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The test fills a file system of 64 KiB and frees one page at a time. Until the update fits, the keyring
@@ -21,7 +22,7 @@ import (
 func TestFullDiskKeepsTheWholeOldVersion(t *testing.T) {
 	folder := t.TempDir()
 	if err := syscall.Mount("none", folder, "tmpfs", 0, "size=64k,mode=0700"); err != nil {
-		t.Skipf("mounting a tmpfs: %v", err)
+		missing.SkipPrivilegedf(t, "mounting a tmpfs: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(folder, 0); err != nil {
@@ -91,7 +92,7 @@ func TestSecretsOnVolumes(t *testing.T) {
 				source, kind, flags = t.TempDir(), "", syscall.MS_BIND
 			}
 			if err := syscall.Mount(source, volume, kind, flags, ""); err != nil {
-				t.Skipf("mounting a volume: %v", err)
+				missing.SkipPrivilegedf(t, "mounting a volume: %v", err)
 			}
 			t.Cleanup(func() {
 				if err := syscall.Unmount(volume, 0); err != nil {
@@ -127,7 +128,7 @@ func TestSharedReadOnlyStoreIsNotASecretVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount(store, store, "", syscall.MS_BIND, ""); err != nil {
-		t.Skipf("mounting: %v", err)
+		missing.SkipPrivilegedf(t, "mounting: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(store, 0); err != nil {
@@ -220,7 +221,7 @@ func TestFileThatCannotBeReadNowIsNotReplaced(t *testing.T) {
 		leased := must(os.OpenFile(busy, os.O_RDWR, 0))(t)
 		defer leased.Close()
 		if _, err := unix.FcntlInt(leased.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
-			t.Skipf("leasing a file: %v", err)
+			missing.Skipf(t, "leasing a file: %v", err)
 		}
 		again, err := OpenFile(path, l)
 		if !errors.Is(err, syscall.EAGAIN) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestHardenDisablesDumpsAndRaisesLockLimit(t *testing.T) {
@@ -24,7 +26,7 @@ func TestHardenDisablesDumpsAndRaisesLockLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Harden(4); errors.Is(err, ErrLockedMemory) {
-		t.Skip("this machine allows too little: ", err)
+		missing.Skipf(t, "this machine allows too little: %v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Threat L03: the process memory holds one copy of a live secret, in its locked page, and no copy of a
@@ -158,7 +160,7 @@ func scanMemory(t *testing.T, f func(region string, memory []byte)) {
 	t.Helper()
 	memory, err := os.Open("/proc/self/mem")
 	if err != nil {
-		t.Skip("this process may not read its own memory: ", err)
+		missing.SkipPrivilegedf(t, "this process may not read its own memory: %v", err)
 	}
 	defer memory.Close()
 	const chunk, overlap = 1 << 20, 7

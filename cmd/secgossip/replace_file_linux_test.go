@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // aclWithReader returns the attribute value for the mode 0640 and one additional user who may read.
@@ -33,7 +35,7 @@ func TestListKeepsItsACLAndGainsNoOther(t *testing.T) {
 	with, without := filepath.Join(folder, "with"), filepath.Join(folder, "without")
 	check(t, errors.Join(os.WriteFile(with, nil, 0o640), os.WriteFile(without, nil, 0o640)))
 	if err := unix.Setxattr(with, aclAttribute, aclWithReader(), 0); err != nil {
-		t.Skip("no ACLs here: ", err)
+		missing.Skipf(t, "no ACLs here: %v", err)
 	}
 	writeList(t, with)
 	check(t, unix.Setxattr(folder, "system.posix_acl_default", aclWithReader(), 0))
@@ -53,7 +55,7 @@ func mountHosts(t *testing.T, content string) (file string) {
 	runtime.LockOSThread() // the thread and its mount namespace end with the test
 	etc, outside := t.TempDir(), t.TempDir()
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skip("mounting needs root: ", err)
+		missing.SkipPrivilegedf(t, "mounting needs root: %v", err)
 	}
 	check(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
 	for folder, options := range map[string]string{etc: "", outside: "size=1"} {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // newTerminal opens a pseudo-terminal. Bytes written to keyboard arrive as input of terminal.
@@ -18,7 +19,7 @@ func newTerminal(t *testing.T) (terminal, keyboard *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
-		t.Skipf("no terminals here: %v", err)
+		missing.Skipf(t, "no terminals here: %v", err)
 	}
 	t.Cleanup(func() { keyboard.Close() })
 	check(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))

@@ -4,11 +4,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestPrintedSetCommandSetsTheSameValue(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("needs bash")
+		missing.Skipf(t, "needs bash")
 	}
 	for _, text := range []string{"v1", "-v1", "a b", "it's", "$(id)", "`id`", "l1\nl2", `a\n`, "\x1b[31m", "\xff\xfe", "grün"} {
 		command := (&valueView{Name: "deploy", Value: text}).setCommand()

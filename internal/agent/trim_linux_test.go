@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestOnlyUnmodifiedFilePagesAreDropped(t *testing.T) {
@@ -65,7 +67,7 @@ func filePages(t *testing.T) int {
 			return n
 		}
 	}
-	t.Skip("this kernel does not report RssFile")
+	missing.Skipf(t, "this kernel does not report RssFile")
 	return 0
 }
 

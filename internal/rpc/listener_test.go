@@ -17,6 +17,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // pipeListener is an in-memory net.Listener for tests in virtual time.
@@ -335,7 +336,7 @@ func TestCallsAreAnsweredDuringConnectionFlood(t *testing.T) {
 			}
 			conn, err := dialer.Dial("tcp", a.addr)
 			if errors.Is(err, os.ErrPermission) || err != nil && i == 1 {
-				t.Skipf("one loopback address only: %v", err)
+				missing.Skipf(t, "one loopback address only: %v", err)
 			}
 			crowd = append(crowd, must(conn, err))
 		}

@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestShellReadsTheWordBack(t *testing.T) {
 	sh, err := exec.LookPath("sh")
 	if err != nil {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	words := []string{"", "/etc/secgossip", "/srv/my home", "it's", "-r"}
 	for _, text := range hostiletext.Texts(1, 120, "canary") {

@@ -5,6 +5,8 @@ import (
 	"os/user"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestHandlersNeverRunAsRoot(t *testing.T) {
@@ -54,7 +56,7 @@ func TestNumbersNeedNoAccounts(t *testing.T) {
 func TestRootAgentRunsHandlersAsNobody(t *testing.T) {
 	nobody, err := user.Lookup(defaultUser)
 	if err != nil {
-		t.Skip("there is no user nobody")
+		missing.Skipf(t, "there is no user nobody")
 	}
 	for _, name := range []string{"", "nobody", nobody.Uid} {
 		who, err := chooseAccount(name, 0, 0, []int{0, 4})
@@ -67,7 +69,7 @@ func TestRootAgentRunsHandlersAsNobody(t *testing.T) {
 func TestOrdinaryAgentCannotChooseAnotherUser(t *testing.T) {
 	nobody, err := user.Lookup(defaultUser)
 	if err != nil {
-		t.Skip("there is no user nobody")
+		missing.Skipf(t, "there is no user nobody")
 	}
 	for _, name := range []string{"nobody", nobody.Uid, "root"} {
 		if who, err := chooseAccount(name, 54321, 54321, nil); err == nil || !strings.Contains(err.Error(), "only an agent that is root") {

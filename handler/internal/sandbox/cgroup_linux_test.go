@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestOwnCgroupIsFoundUnderAnyMount(t *testing.T) {
@@ -80,15 +82,15 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 	}
 	root, err := ownCgroup("0::/", string(mounts))
 	if err != nil {
-		t.Skip(err)
+		missing.SkipPrivilegedf(t, "%v", err)
 	}
 	path := filepath.Join(root, fmt.Sprintf("secgossip-test-%d", os.Getpid()))
 	if err := os.Mkdir(path, 0o755); err != nil {
-		t.Skipf("groups cannot be made: %v", err)
+		missing.SkipPrivilegedf(t, "groups cannot be made: %v", err)
 	}
 	t.Cleanup(func() { _ = os.Remove(path) }) // normally already removed
 	if _, err := os.Stat(filepath.Join(path, "cgroup.kill")); err != nil {
-		t.Skip(err)
+		missing.SkipPrivilegedf(t, "%v", err)
 	}
 	before514 := func(group, file, value string) error {
 		if file == "cgroup.kill" {

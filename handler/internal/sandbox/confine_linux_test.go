@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
+
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
-	"golang.org/x/sys/unix"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestHandlerHasThreeDescriptors(t *testing.T) {
@@ -117,7 +119,7 @@ func TestForkBombIsHarmless(t *testing.T) {
 	const user = "daemon"
 	uid, _, err := lookupUser(user)
 	if err != nil {
-		t.Skipf("this system lacks a user the test needs: %v", err)
+		missing.Skipf(t, "this system lacks a user the test needs: %v", err)
 	}
 	bomb := "i=0; while [ $i -lt 1000 ]; do sleep 100000 & i=$((i+1)); done; echo survived"
 	r := runOnce(t, Config{Program: script(t, bomb), User: user}, newTestRun("x", ""))
@@ -265,7 +267,7 @@ func TestSetuidProgramGainsNothing(t *testing.T) {
 
 func TestHandlerCannotSignalTheAgent(t *testing.T) {
 	if os.Geteuid() != 0 && confine.LandlockABI() < confine.SignalABI {
-		t.Skipf("needs Landlock ABI %d, this kernel has %d", confine.SignalABI, confine.LandlockABI())
+		missing.Skipf(t, "needs Landlock ABI %d, this kernel has %d", confine.SignalABI, confine.LandlockABI())
 	}
 	// With namespaces, the parent is process 1 of the run, which ignores all signals from the run.
 	text := fmt.Sprintf("kill -0 %d && echo reached; if [ $PPID = 1 ]; then for s in TERM HUP INT QUIT USR1 SEGV URG 40 KILL; do kill -$s 1; done; else kill -0 $PPID && echo reached; fi; sleep 100000 & kill -9 $! && echo own", os.Getpid())
@@ -286,7 +288,7 @@ func TestOrdinaryAgentRunsHandlersAsItself(t *testing.T) {
 // Threat L08: empty files need memory, too.
 func TestNumberOfScratchFilesIsLimited(t *testing.T) {
 	if hostIsolation() == noIsolation {
-		t.Skip("needs namespaces: the scratch is on disk")
+		missing.Skipf(t, "needs namespaces: the scratch is on disk")
 	}
 	const most = usualScratch / scratchBytesPerFile
 	text := fmt.Sprintf("i=0; while [ $i -lt %d ] && true 2>/dev/null >f$i; do i=$((i+1)); done; echo $i", most+1)

@@ -12,12 +12,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/host/confine"
+	ordinary "github.com/secgossip/secgossip/internal/test/container"
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Under containerName, the test binary acts as a container runtime. It then starts itself under containedName
@@ -42,22 +43,6 @@ type container struct {
 	PrivatePath string
 }
 
-// usualCapabilities are the default capabilities of root in a container.
-var usualCapabilities = []uintptr{
-	unix.CAP_CHOWN, unix.CAP_DAC_OVERRIDE, unix.CAP_FOWNER, unix.CAP_FSETID, unix.CAP_KILL, unix.CAP_SETGID, unix.CAP_SETUID,
-	unix.CAP_SETPCAP, unix.CAP_NET_BIND_SERVICE, unix.CAP_SYS_CHROOT, unix.CAP_SETFCAP,
-}
-
-// usuallyRefused are system calls that the filters of container runtimes refuse to
-// processes without CAP_SYS_ADMIN, and some that older runtimes did not know.
-var usuallyRefused = []uintptr{
-	unix.SYS_MOUNT, unix.SYS_UMOUNT2, unix.SYS_UNSHARE, unix.SYS_SETNS, unix.SYS_PIVOT_ROOT, unix.SYS_KEYCTL, unix.SYS_OPEN_TREE,
-	unix.SYS_MOVE_MOUNT, unix.SYS_MOUNT_SETATTR, unix.SYS_OPENAT2, unix.SYS_CLOSE_RANGE, unix.SYS_BPF, unix.SYS_PERF_EVENT_OPEN,
-}
-
-// landlockCalls are refused by runtimes that do not know them.
-var landlockCalls = []uintptr{unix.SYS_LANDLOCK_CREATE_RULESET, unix.SYS_LANDLOCK_ADD_RULE, unix.SYS_LANDLOCK_RESTRICT_SELF}
-
 // containerReport holds the self-test result of the agent in the container, and the result of one run.
 type containerReport struct {
 	Problem string
@@ -78,7 +63,7 @@ func (c containerReport) enforcedLayers() (names []string) {
 
 func (c container) runContainer(t *testing.T) (got containerReport) {
 	t.Helper()
-	needRoot(t)
+	missing.SkipWithoutCapability(t, unix.CAP_SYS_ADMIN, "to create a container")
 	if !c.ReadOnly {
 		c.Scratch = folder(t)
 	}
@@ -133,12 +118,10 @@ func runContainer(text string) {
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 	}
 	if err == nil && len(c.RefusedCalls) > 0 {
-		err = refuseCalls(c.RefusedCalls)
+		err = ordinary.RefuseCalls(c.RefusedCalls)
 	}
-	for capability := uintptr(0); err == nil && c.Keep != nil && capability <= unix.CAP_LAST_CAP; capability++ {
-		if !slices.Contains(c.Keep, capability) {
-			err = unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
-		}
+	if err == nil && c.Keep != nil {
+		err = ordinary.KeepCapabilities(c.Keep)
 	}
 	if err == nil && c.UID != 0 {
 		err = errors.Join(syscall.Setgroups(nil), syscall.Setgid(c.UID), syscall.Setuid(c.UID))
@@ -157,36 +140,6 @@ func runContainer(text string) {
 		panic(err)
 	}
 	os.Exit(0)
-}
-
-func refuseCalls(numbers []uintptr) error {
-	const numberOffset, flagsOffset = 0, 16 // in struct seccomp_data
-	load := func(offset uint32) unix.SockFilter {
-		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
-	}
-	skipUnless := func(comparison uint16, k uint32, count uint8) unix.SockFilter {
-		return unix.SockFilter{Code: unix.BPF_JMP | comparison, K: k, Jf: count}
-	}
-	refuse := func(errno unix.Errno) unix.SockFilter {
-		return unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(errno)}
-	}
-	f := []unix.SockFilter{load(numberOffset), skipUnless(unix.BPF_JEQ, unix.SYS_CLONE3, 1), refuse(unix.ENOSYS)}
-	for _, number := range numbers {
-		f = append(f, skipUnless(unix.BPF_JEQ, uint32(number), 1), refuse(unix.EPERM))
-	}
-	if slices.Contains(numbers, unix.SYS_UNSHARE) {
-		flags := uint32(unix.CLONE_NEWUSER)
-		for _, ns := range namespaces {
-			flags |= uint32(ns.flag)
-		}
-		f = append(f, skipUnless(unix.BPF_JEQ, unix.SYS_CLONE, 3), load(flagsOffset), skipUnless(unix.BPF_JSET, flags, 1), refuse(unix.EPERM))
-	}
-	f = append(f, unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW})
-	program := unix.SockFprog{Len: uint16(len(f)), Filter: &f[0]}
-	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program))); errno != 0 {
-		return errno
-	}
-	return nil
 }
 
 // runContainedAgent is the main function of the agent in the container.
@@ -241,28 +194,28 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 	}{
 		"process 1":                     {container{Processes: true, Number: 1}, append(alone, root...), ""},
 		"process 7":                     {container{Processes: true, Number: 7}, append(alone, root...), ""},
-		"root as usual":                 {container{Processes: true, Number: 1, Keep: usualCapabilities}, root, ""},
-		"root as usual, with a filter":  {container{Processes: true, Number: 1, Keep: usualCapabilities, RefusedCalls: usuallyRefused}, root, ""},
+		"root as usual":                 {container{Processes: true, Number: 1, Keep: ordinary.Capabilities}, root, ""},
+		"root as usual, with a filter":  {container{Processes: true, Number: 1, Keep: ordinary.Capabilities, RefusedCalls: ordinary.RefusedCalls}, root, ""},
 		"an ordinary user":              {container{Processes: true, Number: 1, UID: 54321}, base, ""},
-		"an ordinary user, with filter": {container{Processes: true, Number: 7, UID: 54321, RefusedCalls: usuallyRefused}, base, ""},
+		"an ordinary user, with filter": {container{Processes: true, Number: 7, UID: 54321, RefusedCalls: ordinary.RefusedCalls}, base, ""},
 		"a read-only root":              {container{Processes: true, Number: 1, ReadOnly: true}, append(alone, root...), ""},
-		"a read-only root, as usual":    {container{Processes: true, ReadOnly: true, Keep: usualCapabilities, RefusedCalls: usuallyRefused}, root, ""},
-		"hidden parts of /proc":         {container{Processes: true, Number: 1, IsProcMasked: true, Keep: usualCapabilities}, append(alone[2:], root...), ""},
+		"a read-only root, as usual":    {container{Processes: true, ReadOnly: true, Keep: ordinary.Capabilities, RefusedCalls: ordinary.RefusedCalls}, root, ""},
+		"hidden parts of /proc":         {container{Processes: true, Number: 1, IsProcMasked: true, Keep: ordinary.Capabilities}, append(alone[2:], root...), ""},
 		"hidden parts of /proc, without Landlock": {
-			container{Processes: true, Number: 1, IsProcMasked: true, Keep: usualCapabilities, RefusedCalls: landlockCalls}, append(alone[2:], root...), "",
+			container{Processes: true, Number: 1, IsProcMasked: true, Keep: ordinary.Capabilities, RefusedCalls: ordinary.LandlockCalls}, append(alone[2:], root...), "",
 		},
 		"hidden parts of /proc, an ordinary user": {container{Processes: true, IsProcMasked: true, UID: 54321}, append(alone[2:], base...), ""},
-		"without Landlock":                        {container{Processes: true, Number: 1, RefusedCalls: landlockCalls}, append(alone, root...), ""},
+		"without Landlock":                        {container{Processes: true, Number: 1, RefusedCalls: ordinary.LandlockCalls}, append(alone, root...), ""},
 		// As on Linux 5.10, mounts are made read-only one by one.
-		"without Landlock, mount by mount": {container{Processes: true, ReadOnly: true, RefusedCalls: append(landlockCalls, unix.SYS_MOUNT_SETATTR)}, append(alone, root...), ""},
-		"without any mechanism":            {container{Keep: usualCapabilities, RefusedCalls: append(landlockCalls, usuallyRefused...)}, nil, "fix: CAP_SYS_ADMIN for the agent"},
+		"without Landlock, mount by mount": {container{Processes: true, ReadOnly: true, RefusedCalls: append(ordinary.LandlockCalls, unix.SYS_MOUNT_SETATTR)}, append(alone, root...), ""},
+		"without any mechanism":            {container{Keep: ordinary.Capabilities, RefusedCalls: append(ordinary.LandlockCalls, ordinary.RefusedCalls...)}, nil, "fix: CAP_SYS_ADMIN for the agent"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if row.ReadOnly && unix.MountSetattr(-1, "", 0, new(unix.MountAttr)) == unix.ENOSYS {
-				t.Skip("needs mount_setattr (Linux 5.12) to make such a container")
+				missing.Skipf(t, "needs mount_setattr (Linux 5.12) to make such a container")
 			}
 			if confine.LandlockABI() == 0 && row.problem == "" && slices.Contains(row.RefusedCalls, unix.SYS_UNSHARE) {
-				t.Skip("needs Landlock: such a container gives nothing else")
+				missing.Skipf(t, "needs Landlock: such a container gives nothing else")
 			}
 			row.Program, row.PrivatePath = program, private
 			got := row.runContainer(t)

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // closedHome is a folder that no handler can enter. Only its own mode protects the key in it.
@@ -25,7 +27,7 @@ func confinedWithClosedHome(t *testing.T, private string) (*Confinement, closedH
 	h.key = write(t, filepath.Join(h.privateDir, "key"), "secret", 0o644)
 	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), PrivatePaths: []string{h.privateDir}})
 	if c.landlock == 0 || !c.hasPIDNamespace() {
-		t.Skip("needs Landlock and a process namespace: other runs have no cover")
+		missing.Skipf(t, "needs Landlock and a process namespace: other runs have no cover")
 	}
 	chmod(t, h.closedDir, 0)
 	t.Cleanup(func() { _ = os.Chmod(h.closedDir, 0o755) }) // the folder may have been renamed

@@ -21,6 +21,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // attackProgram is the name under which the test binary acts as a hostile program.
@@ -331,7 +332,7 @@ func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), a
 		t.Fatal(err)
 	}
 	if take(c); c.landlock > confine.LandlockABI() {
-		t.Skipf("this kernel has Landlock ABI %d", confine.LandlockABI())
+		missing.Skipf(t, "this kernel has Landlock ABI %d", confine.LandlockABI())
 	}
 	layers, err := c.SelfTest()
 	if err != nil {
@@ -591,7 +592,7 @@ func TestNothingOutlivesARun(t *testing.T) {
 					selfTestLayers(t, c)
 				}
 				if isolated && c.isolation == noIsolation {
-					t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
+					missing.Skipf(t, "this user gets no namespaces: %v", c.isolationProblem)
 				}
 				if !isolated {
 					c.isolation = noIsolation
@@ -646,7 +647,7 @@ func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 			selfTestLayers(t, c)
 		}
 		if isolated && c.isolation == noIsolation {
-			t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
+			missing.Skipf(t, "this user gets no namespaces: %v", c.isolationProblem)
 		}
 		if !isolated {
 			c.isolation = noIsolation

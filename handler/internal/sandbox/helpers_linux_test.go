@@ -14,6 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Short names for the most used fixtures.
@@ -44,7 +45,7 @@ func needOrdinaryUser(t testing.TB) {
 func needConfinement(t testing.TB) {
 	t.Helper()
 	if confine.LandlockABI() == 0 && hostIsolation() == noIsolation {
-		t.Skip("needs Landlock or namespaces: nothing here keeps handlers from files")
+		missing.Skipf(t, "needs Landlock or namespaces: nothing here keeps handlers from files")
 	}
 }
 
@@ -123,7 +124,7 @@ func handlerAccount(t testing.TB) account {
 	t.Helper()
 	who, err := chooseAccount("", os.Geteuid(), os.Getegid(), nil)
 	if err != nil {
-		t.Skipf("there is no user to run handlers as: %v", err)
+		missing.Skipf(t, "there is no user to run handlers as: %v", err)
 	}
 	return who
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Threat L08: process 1 runs as the program's user, but the program cannot read its memory or descriptors.
@@ -13,7 +14,7 @@ import (
 func TestProgramCannotInspectProcessOne(t *testing.T) {
 	fixture.SkipIfShort(t)
 	if needConfinement(t); hostIsolation() == noIsolation {
-		t.Skip("needs namespaces: without them the shim becomes the program")
+		missing.Skipf(t, "needs namespaces: without them the shim becomes the program")
 	}
 	for name, text := range map[string]string{
 		"memory":      "exec 3< /proc/1/mem",
@@ -43,7 +44,7 @@ func TestProgramCannotInspectProcessOne(t *testing.T) {
 // Orphans become children of process 1, which reaps them when they exit.
 func TestOrphansAreReapedWhileTheProgramRuns(t *testing.T) {
 	if needConfinement(t); hostIsolation() == noIsolation {
-		t.Skip("needs namespaces: elsewhere orphans are the host's")
+		missing.Skipf(t, "needs namespaces: elsewhere orphans are the host's")
 	}
 	text := `for i in 1 2 3 4 5; do (sleep 0 & ); done
 until ! grep -q 'sleep' /proc/[0-9]*/stat 2>/dev/null; do :; done

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The handler's user may have processes in other containers and other runs. They must not count against the
@@ -21,7 +23,7 @@ func TestProcessesElsewhereDoNotCount(t *testing.T) {
 	program := script(t, "for i in $(seq 12); do sleep 100000 & done; touch "+dir+"/$NAME; until [ -e "+dir+"/a ] && [ -e "+dir+"/b ]; do sleep 0.01; done; echo enough")
 	c := newConfinement(t, Config{Program: program, WritablePaths: []string{dir}, Processes: 20})
 	if !c.countsOwnProcesses() {
-		t.Skip("needs a user namespace and Linux 5.14")
+		missing.Skipf(t, "needs a user namespace and Linux 5.14")
 	}
 	who := handlerAccount(t)
 	crowd := exec.Command("/bin/sh", "-c", "for i in $(seq 60); do sleep 100000 & done; echo there; wait")

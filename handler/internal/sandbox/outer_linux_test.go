@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // A real agent is not dumpable, because its memory holds keys. Root then owns the /proc files of its
@@ -12,7 +14,7 @@ func TestNonDumpableAgentCanCreateNamespaces(t *testing.T) {
 	needOrdinaryUser(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	if selfTestLayers(t, c); c.isolation == noIsolation {
-		t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
+		missing.Skipf(t, "this user gets no namespaces: %v", c.isolationProblem)
 	}
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		t.Fatal(err)

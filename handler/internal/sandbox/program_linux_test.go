@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestSafeProgramsPass(t *testing.T) {
@@ -168,13 +170,13 @@ func TestNoexecMountIsNamed(t *testing.T) {
 	}
 	dir := folder(t)
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skip("needs a mount namespace: ", err)
+		missing.SkipPrivilegedf(t, "needs a mount namespace: %v", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		t.Skip("needs private mounts: ", err)
+		missing.SkipPrivilegedf(t, "needs private mounts: %v", err)
 	}
 	if err := unix.Mount("test", dir, "tmpfs", unix.MS_NOEXEC, "mode=0755"); err != nil {
-		t.Skip("needs a tmpfs: ", err)
+		missing.SkipPrivilegedf(t, "needs a tmpfs: %v", err)
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	p := openTestProgram(t, write(t, filepath.Join(dir, "job"), "#!/bin/sh\n", 0o755))

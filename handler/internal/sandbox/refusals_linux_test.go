@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // socketsProgram is the name under which the test binary opens sockets and ignores all errors. It reads the
@@ -35,7 +36,7 @@ func runSocketsProgram() {
 func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 	fixture.SkipIfShort(t)
 	if confine.CheckSeccompSupport() != nil {
-		t.Skip("needs seccomp")
+		missing.Skipf(t, "needs seccomp")
 	}
 	program := write(t, filepath.Join(folder(t), socketsProgram), read(t, "/proc/self/exe"), 0o755)
 	for name, row := range map[string]struct {

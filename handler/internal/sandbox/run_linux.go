@@ -92,6 +92,12 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	var killer sync.WaitGroup
 	var hasBegun atomic.Bool
 	var terminatedAt atomic.Pointer[time.Time]
+	// The killer must end before the shim is reaped, also after a panic. The pid is 0 then, which means our own group.
+	stopKiller := sync.OnceFunc(func() {
+		close(exited)
+		killer.Wait()
+	})
+	defer stopKiller()
 	killer.Go(func() {
 		select {
 		case <-ctx.Done():
@@ -110,8 +116,6 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 		status = ""
 		if s.run.Begin != nil {
 			if err := s.run.Begin(); err != nil {
-				close(exited)
-				killer.Wait()
 				return Result{ExitCode: -1, Err: err}
 			}
 		}
@@ -151,8 +155,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	case ctx.Err() == nil:
 		left = Leftovers{Processes: awaitSession(s.pid, leftoverExitWait), Files: filesIn(s.dir.work)}
 	}
-	close(exited)
-	killer.Wait()
+	stopKiller()
 	state, reapErr := s.reap()
 	end := time.Now().Add(maxOutputWait)
 	_ = pipes.stdout.agentEnd.SetReadDeadline(end)

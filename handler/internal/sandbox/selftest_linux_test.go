@@ -12,8 +12,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/secgossip/secgossip/internal/test/fixture"
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
 // selfTestLayers runs the self-test and returns the names of the enforced and of the missing layers.
@@ -58,7 +59,7 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 			if os.Geteuid() != 0 {
 				want = append([]string{layerUser}, want...)
 				if c.isolation == noIsolation {
-					t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
+					missing.Skipf(t, "this user gets no namespaces: %v", c.isolationProblem)
 				}
 			}
 			if c.newGroup == nil {

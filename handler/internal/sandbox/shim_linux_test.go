@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Each row makes one step of the confinement fail. The program must then not run, and the error must name the
@@ -171,7 +172,7 @@ func TestShimDoesNothingWithoutItsAgent(t *testing.T) {
 
 // Threat L08: the shim is confined like a program, and other processes of its user cannot inspect the shim.
 func TestShimHasNothingBeforeTheProgramStarts(t *testing.T) {
-	needRoot(t)
+	missing.SkipWithoutCapability(t, unix.CAP_SYS_PTRACE, "to inspect the shim")
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	if r := runAndInspectShim(t, c, func(s *shim) { checkShimHasNothing(t, s) }); !r.HasSucceeded() {
 		t.Errorf("exit %d, %v, %s, want success", r.ExitCode, r.Err, r.Stderr)

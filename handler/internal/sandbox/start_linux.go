@@ -234,7 +234,11 @@ func (s *shim) endShim() {
 // killProcessGroup kills the process group of the shim. In a PID namespace, that kills all processes of the run.
 // Otherwise a process in its own session survives. Such a process stays confined, and the run does not wait
 // for it.
-func killProcessGroup(leader int) { _ = unix.Kill(-leader, unix.SIGKILL) }
+func killProcessGroup(leader int) {
+	if leader > 1 { // 0 would kill the group of the agent, and 1 all processes
+		_ = unix.Kill(-leader, unix.SIGKILL)
+	}
+}
 
 // waitUntilExited waits for the process to exit but does not reap it. The pid cannot be reused before
 // reaping, so killProcessGroup is still safe.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Threat L06: another file replaces the program between the check and the run. The checked file must run.
@@ -87,7 +88,7 @@ func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 	}
 	cancel()
 	if swaps := <-swapped; swaps == 0 {
-		t.Skip("this file system cannot exchange two files")
+		missing.Skipf(t, "this file system cannot exchange two files")
 	}
 	t.Logf("%d good, %d refused", good, refused)
 }

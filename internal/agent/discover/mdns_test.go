@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The test uses multicast on the loopback interface.
@@ -17,13 +19,13 @@ func TestNeighboursFindEachOther(t *testing.T) {
 	}
 	lo, err := net.InterfaceByName("lo")
 	if err != nil {
-		t.Skipf("no loopback named lo: %v", err)
+		missing.Skipf(t, "no loopback named lo: %v", err)
 	}
 	name := strings.ToLower(rand.Text()) // other tests on this machine use the same interface
 	ours, others := Neighbours{Name: name, Iface: lo}, Neighbours{Name: name + "-other", Iface: lo}
 	stop, err := ours.Announce("web-1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, 7946)
 	if err != nil {
-		t.Skipf("multicast DNS cannot be spoken here: %v", err)
+		missing.Skipf(t, "multicast DNS cannot be spoken here: %v", err)
 	}
 	defer stop()
 	deadline := time.Now().Add(30 * time.Second)
@@ -33,7 +35,7 @@ func TestNeighboursFindEachOther(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Skipf("multicast does not come back on loopback: %q, %v", found, err)
+			missing.Skipf(t, "multicast does not come back on loopback: %q, %v", found, err)
 		}
 	}
 	if found, _ := others.Query(t.Context()); len(found) > 0 {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // probeName is the argv[0] of the child process that confines itself and then attempts various operations.
@@ -171,10 +172,10 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if test.mounts && !root {
-				t.Skip("only root has mounts of its own")
+				missing.SkipPrivilegedf(t, "only root has mounts of its own")
 			}
 			if !test.mounts && test.abi == 0 {
-				t.Skip("this kernel has no Landlock")
+				missing.Skipf(t, "this kernel has no Landlock")
 			}
 			folder, err := os.MkdirTemp("/tmp", "secgossip-test-")
 			check(t, err)

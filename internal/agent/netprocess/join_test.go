@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The early tries let hosts that boot together find each other quickly. Later attempts follow retry-interval.
@@ -48,7 +49,7 @@ func TestProviderFindsTheCluster(t *testing.T) {
 		t.Skip("takes long: make full runs it")
 	}
 	if !canRunHandlers(t) {
-		t.Skip("programs cannot be confined here")
+		missing.Skipf(t, "programs cannot be confined here")
 	}
 	nobody, _ := listenSilently(t)
 	dir := t.TempDir()

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/test/loopback"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // newFakeProvider returns a provider whose runs return the result of says, with its log and its run counter.
@@ -116,7 +117,7 @@ func TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse(t *testing.T) 
 
 func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 	if os.Geteuid() != 0 || !canRun(t) {
-		t.Skip("needs root, and handlers that can be confined")
+		missing.SkipPrivilegedf(t, "needs root, and handlers that can be confined")
 	}
 	h := newFakeNetwork(t)
 	p, err := h.runner.newProviders([]string{"exec:/usr/bin/id -un", "exec:/usr/bin/id -un"}, *h.runner.currentSettings.Load(), false)

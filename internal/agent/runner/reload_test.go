@@ -15,13 +15,14 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/test/loopback"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // newReloadableNetwork returns a started agent whose next reload adds a handler with this program.
 func newReloadableNetwork(t *testing.T, program string) *fakeNetwork {
 	t.Helper()
 	if !canRun(t) {
-		t.Skip("handlers cannot be confined here")
+		missing.Skipf(t, "handlers cannot be confined here")
 	}
 	h := newFakeNetwork(t)
 	h.runner.rereadSettings = func() (settings.Settings, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/test/missing"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -235,7 +236,7 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 // If the verifier's map is full, the run journal detects the duplicate.
 func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	if !canRun(t) {
-		t.Skip("handlers cannot be confined here")
+		missing.Skipf(t, "handlers cannot be confined here")
 	}
 	r, err := newRunner(newHome(t), io.Discard, "event-handler=user:deploy=true")
 	check(t, err)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/missing"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -408,7 +409,7 @@ func TestAnEndlessSettingsFileIsNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Truncate(path, 1<<40); err != nil {
-		t.Skipf("no sparse files here: %v", err)
+		missing.Skipf(t, "no sparse files here: %v", err)
 	}
 	if _, err := readAt(path); err == nil || !strings.Contains(err.Error(), "larger than") {
 		t.Errorf("got %v, want to be told that it is too large", err)

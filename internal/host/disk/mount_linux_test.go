@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // mountTmpfs mounts a tmpfs that only the test's thread can see, and returns its path.
@@ -21,7 +23,7 @@ func mountTmpfs(t *testing.T, options string) (folder string) {
 		syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""),
 		syscall.Mount("test", folder, "tmpfs", 0, options),
 	); err != nil {
-		t.Skip("nothing can be mounted here: ", err)
+		missing.SkipPrivilegedf(t, "nothing can be mounted here: %v", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(folder, syscall.MNT_DETACH) })
 	return folder

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The files of a container image are in a lower overlayfs layer, whose folders cannot be renamed.
@@ -20,7 +22,7 @@ func TestTransactionReplacesFilesOfALowerLayer(t *testing.T) {
 		syscall.Mount("overlay", in("merged"), "overlay", 0, "lowerdir="+in("lower")+",upperdir="+in("upper")+",workdir="+in("work")))
 	defer syscall.Unmount(in("merged"), syscall.MNT_DETACH)
 	if err != nil {
-		t.Skip("no overlay can be mounted here: ", err)
+		missing.SkipPrivilegedf(t, "no overlay can be mounted here: %v", err)
 	}
 	err = Transact(in("merged"), func() ([]File, error) {
 		return []File{{Name: "node/key", Content: []byte("new")}, {Name: "node/other", Content: []byte("new")}}, nil

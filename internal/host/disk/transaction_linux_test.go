@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // A temporary read error must not roll back a committed transaction.
@@ -23,7 +25,7 @@ func TestTransactionKeepsTemporarilyUnreadableFiles(t *testing.T) {
 	// A nonblocking open of a leased file fails with EAGAIN.
 	const setLease = 1024
 	if _, _, failed := syscall.Syscall(syscall.SYS_FCNTL, leased.Fd(), setLease, syscall.F_WRLCK); failed != 0 {
-		t.Skipf("leasing a file: %v", failed)
+		missing.Skipf(t, "leasing a file: %v", failed)
 	}
 	if err := Recover(at); !errors.Is(err, syscall.EAGAIN) {
 		t.Errorf("got %v, want %v", err, syscall.EAGAIN)

@@ -4,12 +4,14 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestIoctlFindsTheSameIPv4AddressesAsNetlink(t *testing.T) {
 	byNetlink, err := net.InterfaceAddrs()
 	if err != nil {
-		t.Skip("needs netlink:", err)
+		missing.Skipf(t, "needs netlink: %v", err)
 	}
 	listIPv4 := func(all []net.Addr) (texts []string) {
 		for _, one := range all {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // listen creates a notification socket and returns a function that reads the next datagram.
@@ -13,7 +15,7 @@ func listen(t *testing.T) (said func() string) {
 	path := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
-		t.Skip("no datagrams by Unix sockets here: ", err)
+		missing.Skipf(t, "no datagrams by Unix sockets here: %v", err)
 	}
 	t.Cleanup(func() { conn.Close() })
 	t.Setenv(notifySocket, path)

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 var program lab.Binary
@@ -78,7 +79,7 @@ func newUnitTest(t *testing.T) unitTest {
 		}
 	}
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	l := program.ForTest(t, "systemd")
 	network, err := lab.NewNetwork(t.Context())

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // Folders on different file systems may have the same inode number.
@@ -14,7 +16,7 @@ func TestLockedByDistinguishesFileSystems(t *testing.T) {
 	for range 2 {
 		disk := t.TempDir()
 		if err := syscall.Mount("none", disk, "tmpfs", 0, "size=64k,mode=0700"); err != nil {
-			t.Skipf("needs root: %v", err)
+			missing.SkipPrivilegedf(t, "needs root: %v", err)
 		}
 		t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })
 		h := Home(filepath.Join(disk, "home"))

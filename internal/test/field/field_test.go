@@ -20,6 +20,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/firstkeeper"
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // program is the binary under test. skipReason is set if network namespaces are not available.
@@ -84,7 +85,7 @@ func skipIfShort(t *testing.T) {
 // newField creates a network and the identities of the keeper, the operator and the other nodes.
 func newField(t *testing.T, others ...string) *field {
 	if skipReason != "" {
-		t.Skip(skipReason)
+		missing.SkipPrivilegedf(t, "%v", skipReason)
 	}
 	t.Parallel()
 	f := &field{T: t, Lab: program.ForTest(t, "field")}

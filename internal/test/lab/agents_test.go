@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestAgentsInNamespacesFindEachOther(t *testing.T) {
@@ -11,7 +13,7 @@ func TestAgentsInNamespacesFindEachOther(t *testing.T) {
 		t.Skip("takes long: make full runs it")
 	}
 	if why := WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	l := secgossip.ForTest(t, "test")
 	network, err := NewNetwork(t.Context())

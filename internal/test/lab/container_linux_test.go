@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // inContainer is a script that runs a program as a container from a scratch image would. The read-only root
@@ -32,7 +34,7 @@ func TestAgentInAContainerOfItsProgramAlone(t *testing.T) {
 		t.Skip("takes long: make full runs it")
 	}
 	if os.Geteuid() != 0 || exec.CommandContext(t.Context(), "unshare", "--mount", "true").Run() != nil {
-		t.Skip("mounts cannot be made here")
+		missing.SkipPrivilegedf(t, "mounts cannot be made here")
 	}
 	for name, user := range map[string]string{"root": "0:0", "a user": "61000:61000"} {
 		t.Run(name, func(t *testing.T) {

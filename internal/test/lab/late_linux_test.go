@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // At boot, a directory service, a mount or a package may provide accounts and folders after the agent has started.
@@ -16,7 +18,7 @@ func TestAgentUsesAccountsAndFoldersThatAppearLater(t *testing.T) {
 		t.Skip("takes long: make full runs it")
 	}
 	if os.Geteuid() != 0 || exec.CommandContext(t.Context(), "unshare", "--mount", "true").Run() != nil {
-		t.Skip("mounts cannot be made here")
+		missing.SkipPrivilegedf(t, "mounts cannot be made here")
 	}
 	const id = 61500
 	l, n := newAgent(t)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/firstkeeper"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // inShell returns a prefix that runs a line of sh(1) and then executes the program.
@@ -34,7 +35,7 @@ func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 	if os.Geteuid() == 0 { // the limit does not apply to root, so switch users
 		const nobody = "65534"
 		if _, err := exec.LookPath("setpriv"); err != nil {
-			t.Skip("to become somebody else root needs setpriv, which is not installed")
+			missing.Skipf(t, "to become somebody else root needs setpriv, which is not installed")
 		}
 		// The other user must be able to run the program and must own the home.
 		program, err := os.ReadFile(l.Bin)
@@ -93,7 +94,7 @@ func newMemoryGroup(t *testing.T, limit int) string {
 	}
 	group, err := os.MkdirTemp(parent, "secgossip-test-")
 	if err != nil {
-		t.Skip("no cgroups can be made here: ", err)
+		missing.SkipPrivilegedf(t, "no cgroups can be made here: %v", err)
 	}
 	t.Cleanup(func() {
 		err := Await(context.Background(), func(context.Context) error { return os.Remove(group) }) // the kernel may still be releasing the processes
@@ -102,7 +103,7 @@ func newMemoryGroup(t *testing.T, limit int) string {
 		}
 	})
 	if err := os.WriteFile(group+"/"+file, []byte(strconv.Itoa(limit)), 0o600); err != nil {
-		t.Skip("memory has no limits here: ", err)
+		missing.SkipPrivilegedf(t, "memory has no limits here: %v", err)
 	}
 	return group
 }
@@ -120,7 +121,7 @@ func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 	n.Prefix = inShell("cd " + t.TempDir() + " && ulimit -c unlimited && export GOTRACEBACK=crash")
 	control := exec.CommandContext(t.Context(), "sh", append(n.Prefix[1:], "sh", "-c", "kill -ABRT $$")...)
 	if err := control.Run(); err == nil || !strings.Contains(err.Error(), coreDumpedText) {
-		t.Skip("no process leaves a core here: ", err)
+		missing.Skipf(t, "no process leaves a core here: %v", err)
 	}
 	for _, signal := range []syscall.Signal{syscall.SIGSEGV, syscall.SIGABRT} {
 		if err := l.Start(t.Context(), n); err != nil {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestAgentStartsWithTheMemlockLimitThatItsErrorNames(t *testing.T) {
@@ -18,7 +20,7 @@ func TestAgentStartsWithTheMemlockLimitThatItsErrorNames(t *testing.T) {
 	if os.Geteuid() == 0 { // the limit does not apply to root
 		const nobody = "65534"
 		if _, err := exec.LookPath("setpriv"); err != nil {
-			t.Skip(err)
+			missing.Skipf(t, "%v", err)
 		}
 		program, err := os.ReadFile(l.Bin)
 		if err == nil {

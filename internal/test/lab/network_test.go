@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // If one of these environment variables is set, the test binary listens on or dials that address instead of
@@ -88,7 +90,7 @@ func dial(t *testing.T, in *Namespace, addr string) error {
 
 func TestNamespacesReachEachOtherUntilAFilterStopsThem(t *testing.T) {
 	if why := WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	network, err := NewNetwork(t.Context())
 	if err != nil {
@@ -135,7 +137,7 @@ func TestNamespacesReachEachOtherUntilAFilterStopsThem(t *testing.T) {
 
 func TestNothingRemainsOfANetwork(t *testing.T) {
 	if why := WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	network, err := NewNetwork(t.Context())
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // lastLines is the number of log lines per agent that are shown when a test fails.
@@ -15,7 +17,7 @@ func (b *Binary) ForTest(t testing.TB, purpose string) *Lab {
 	t.Helper()
 	bin, err := b.Path()
 	if errors.Is(err, ErrNoHistory) {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // InstallBareDebian installs a minimal Debian into folder. Call it before New. It copies the essential
@@ -21,7 +23,7 @@ func InstallBareDebian(t testing.TB, folder string, names ...string) {
 	t.Helper()
 	status, err := os.ReadFile("/var/lib/dpkg/status")
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("a bare Debian is made from an installed one, and here is none")
+		missing.Skipf(t, "a bare Debian is made from an installed one, and here is none")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // A Machine is a systemd instance that runs as process 1 in its own namespaces and cgroup. It uses the
@@ -60,13 +61,13 @@ func New(t testing.TB, folder string, at *lab.Namespace, shared string) *Machine
 	}
 	for _, needed := range []string{systemdPath, "/usr/bin/nsenter"} {
 		if _, err := os.Stat(needed); err != nil {
-			t.Skip(err)
+			missing.SkipPrivilegedf(t, "%v", err)
 		}
 	}
 	m := &Machine{T: t, folder: folder, namespace: at, sharedDir: shared}
 	var err error
 	if m.cgroup, err = makeCgroup(); err != nil {
-		t.Skip("no cgroup for a systemd of its own: ", err)
+		missing.SkipPrivilegedf(t, "no cgroup for a systemd of its own: %v", err)
 	}
 	t.Cleanup(func() { removeCgroups(t, m.cgroup) })
 	t.Cleanup(m.CutPower)
@@ -188,13 +189,13 @@ func (m *Machine) Boot() {
 		},
 	}
 	if err := m.systemd.Start(); err != nil {
-		m.T.Skip("no namespaces for a systemd of its own: ", err)
+		missing.SkipPrivilegedf(m.T, "no namespaces for a systemd of its own: %v", err)
 	}
 	m.Await("systemd", func() (string, bool) {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.systemd.Process.Pid))
 		if lab.HasEnded(m.systemd.Process.Pid) {
 			m.CutPower()
-			m.T.Skip("no systemd of its own here: ", m.stderr.String())
+			missing.SkipPrivilegedf(m.T, "no systemd of its own here: %v", m.stderr.String())
 		}
 		return fmt.Sprint(err), err == nil
 	})

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // testAlerts runs tests in promtool's format against the shipped alerts.
@@ -13,7 +15,7 @@ func testAlerts(t *testing.T, tests string) {
 	t.Helper()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	alerts, err := filepath.Abs("../../../packaging/monitoring/alerts.yml")
 	if err != nil {

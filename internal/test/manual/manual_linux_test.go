@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 var program lab.Binary
@@ -68,7 +69,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 		t.Skip("takes long: make full runs it")
 	}
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	t.Parallel() // these tests mostly wait
 	must := func(err error) {

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The test enrolls hosts with an invitation and with cloud-init.yaml, and then runs the recipes on that cluster.
@@ -150,7 +151,7 @@ func (h hosts) followMembers(t *testing.T, cloudNode string) {
 	for _, program := range []string{"haproxy", "nginx", "promtool"} {
 		t.Run(program, func(t *testing.T) {
 			if _, err := exec.LookPath(program); err != nil {
-				t.Skip("its list is not tried: ", err)
+				missing.Skipf(t, "its list is not tried: %v", err)
 			}
 			found[program] = true
 		})

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The service needs 17 s to start, and a handler may run for 30 s. curl's default backoff would miss this
@@ -19,7 +21,7 @@ func TestCurlFindsASlowServiceWithinTheHandlerTimeout(t *testing.T) {
 		t.Skip("takes half a minute")
 	}
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/restart.md")

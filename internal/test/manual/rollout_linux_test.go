@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // deployJob is a CI job with only the grant event:deploy.
@@ -37,7 +39,7 @@ func (j deployJob) set(args string, isSuccess bool, want ...string) time.Duratio
 // and of the failed requests.
 func (h hosts) startProxy(t *testing.T) (count func() (all, failed int)) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	config := "defaults\n mode http\n timeout connect 1s\n timeout client 10s\n timeout server 2s\n retries 3\n" +
 		" retry-on all-retryable-errors\n option redispatch 1\nlisten web\n bind :80\n option httpchk GET /\n"

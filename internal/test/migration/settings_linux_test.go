@@ -17,6 +17,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // configurations lists Serf configurations, each a single file or a folder. The import prints remarks about
@@ -56,7 +57,7 @@ func TestSerfSettingsAreImported(t *testing.T) {
 	h := newHost(t)
 	// Some settings name other hosts and the default ports, so run the agents in an isolated network.
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	network, err := lab.NewNetwork(t.Context())
 	h.must(err)

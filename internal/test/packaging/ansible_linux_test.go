@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // controller is a folder with the files from which Ansible manages some machines.
@@ -62,7 +63,7 @@ func (c controller) play(t *testing.T, args ...string) string {
 func TestPlaybookBuildsAClusterWithTwoKeepers(t *testing.T) {
 	deb := find(t, ".deb")
 	if _, err := exec.LookPath("ansible-playbook"); err != nil {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	}
 	hosts := newHosts(t, 3, "python3")
 	c := newController(t, hosts)

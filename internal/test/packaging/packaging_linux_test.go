@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 var folder = flag.String("packages", "", "`FOLDER` with the packages to install")
@@ -72,7 +73,7 @@ func find(t *testing.T, suffix string) string {
 
 func (f format) try(t *testing.T) {
 	if _, err := exec.LookPath(strings.Fields(f.install)[0]); err != nil {
-		t.Skip("a bare host has what is installed here: ", err)
+		missing.Skipf(t, "a bare host has what is installed here: %v", err)
 	}
 	file := find(t, f.suffix)
 	m := newHosts(t, 1, "rpm")[0]
@@ -159,7 +160,7 @@ func (f format) try(t *testing.T) {
 func newHosts(t *testing.T, count int, packages ...string) (hosts []*machine.Machine) {
 	t.Helper()
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
-		t.Skip(why)
+		missing.SkipPrivilegedf(t, "%v", why)
 	}
 	network, err := lab.NewNetwork(t.Context())
 	if err != nil {

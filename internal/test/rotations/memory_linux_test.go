@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/missing"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -123,7 +124,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	const rotations = 20
 	c := newCluster(t, 1, 2)
 	if _, err := find(c.nodes[0].NetworkPID(), nil); errors.Is(err, os.ErrPermission) {
-		t.Skip("this root may not read the memory of an agent: ", err)
+		missing.SkipPrivilegedf(t, "this root may not read the memory of an agent: %v", err)
 	}
 	m := c.newEventSender(c.nodes[1])
 	secrets, doors := c.currentKeys()

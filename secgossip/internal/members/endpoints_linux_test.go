@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The host has a deprecated IPv6 address and a 464XLAT address, and later gets a stable address.
@@ -31,7 +33,7 @@ func TestTemporaryAddressesAreNotAdvertised(t *testing.T) {
 	enterNetwork(t)
 	for name, value := range map[string]string{"use_tempaddr": "2", "accept_dad": "0"} {
 		if err := os.WriteFile("/proc/sys/net/ipv6/conf/eth0/"+name, []byte(value), 0); err != nil {
-			t.Skipf("cannot set %s: %v", name, err)
+			missing.SkipPrivilegedf(t, "cannot set %s: %v", name, err)
 		}
 	}
 	runIP(t, "addr add 2001:db8::1/64 dev eth0 nodad mngtmpaddr")
@@ -51,7 +53,7 @@ func enterNetwork(t *testing.T) {
 	}
 	runtime.LockOSThread() // never unlocked, so that the thread and its namespace end with the test
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
-		t.Skipf("no network of its own: %v", err)
+		missing.SkipPrivilegedf(t, "no network of its own: %v", err)
 	}
 	runIP(t, "link add eth0 type veth peer name eth1") // some kernels lack the type dummy
 	runIP(t, "link set eth1 up")
@@ -63,7 +65,7 @@ func runIP(t *testing.T, line string) string {
 	t.Helper()
 	output, err := exec.Command("ip", strings.Fields(line)...).CombinedOutput()
 	if err != nil {
-		t.Skipf("ip %s: %v: %s", line, err, output)
+		missing.SkipPrivilegedf(t, "ip %s: %v: %s", line, err, output)
 	}
 	return string(output)
 }

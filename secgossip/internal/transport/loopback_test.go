@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/secgossip/secgossip/internal/test/missing"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -24,7 +25,7 @@ func onLoopback(t *testing.T, bindA, bindB, reachB string) (a, b *node) {
 		n.network, n.addr = Host{}, netip.MustParseAddrPort(bind)
 		listener, err := n.network.Listen(n.addr)
 		if err != nil {
-			t.Skipf("no loopback of this family: %v", err)
+			missing.Skipf(t, "no loopback of this family: %v", err)
 		}
 		listener.Close()
 		n.start()

@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/internal/test/browser"
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // console is a browser with a page whose view a test can replace. Each check waits for a condition.
@@ -29,7 +30,7 @@ func openConsole(t *testing.T) *console {
 	}
 	b, err := browser.Open(t.TempDir())
 	if errors.Is(err, browser.ErrNotInstalled) {
-		t.Skip(err)
+		missing.Skipf(t, "%v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
