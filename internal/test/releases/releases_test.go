@@ -20,11 +20,14 @@ var (
 	second = release{&lab.Binary{Commit: "f15e8d8"}, "1.6"}
 	third  = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
 	fourth = release{&lab.Binary{Commit: "c02a0b30"}, "1.9"}
+	fifth  = release{&lab.Binary{Commit: "9267052f"}, "1.10"}
 
 	// releases lists all releases, oldest first.
-	releases = []release{first, second, third, fourth}
+	releases = []release{first, second, third, fourth, fifth}
 	// releasesWithValues lists the releases that have values and trust lists, and earlyReleases lists the others.
 	earlyReleases, releasesWithValues = releases[:3], releases[3:]
+	// releasesWithHistory lists the releases that have a history of runs, lists of agents and temporary hosts.
+	releasesWithHistory = releases[4:]
 
 	// program is the current build, which is compiled from the working tree.
 	program lab.Binary
