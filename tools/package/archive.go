@@ -14,11 +14,13 @@ import (
 // writeArchive writes a tar archive for hosts without a package manager. Install it with:
 //
 //	tar -xzf FILE -C /usr/local --strip-components=1
+//
+// The archive has no entries for folders, because tar would reset the owner and mode of existing folders such as bin.
 func (r release) writeArchive(dir, _, path string) error {
 	return create(path, func(out io.Writer) error {
 		packed := gzip.NewWriter(out)
 		archive := tar.NewWriter(packed)
-		if err := r.addTree(archive, dir, "secgossip-"+r.version); err != nil {
+		if err := r.addTree(archive, dir, "secgossip-"+r.version, false); err != nil {
 			return err
 		}
 		return cmp.Or(archive.Close(), packed.Close())
@@ -62,9 +64,9 @@ func create(path string, fill func(io.Writer) error) error {
 }
 
 // addTree adds the folder dir to archive under the name as. All entries are owned by root.
-func (r release) addTree(archive *tar.Writer, dir, as string) error {
+func (r release) addTree(archive *tar.Writer, dir, as string, hasFolders bool) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
+		if err != nil || entry.IsDir() && !hasFolders {
 			return err
 		}
 		info, err := entry.Info()

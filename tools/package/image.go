@@ -20,7 +20,7 @@ import (
 func (r release) writeImage(dir, arch, path string) error {
 	var files bytes.Buffer
 	archive := tar.NewWriter(&files)
-	if err := r.addTree(archive, dir, "usr"); err != nil {
+	if err := r.addTree(archive, dir, "usr", true); err != nil {
 		return err
 	}
 	// Handlers need /tmp for their temporary folders.
@@ -84,7 +84,7 @@ func (r release) writeLayout(image v1.Image, path string) error {
 	}
 	return create(path, func(out io.Writer) error {
 		archive := tar.NewWriter(out)
-		if err := r.addTree(archive, dir, "."); err != nil {
+		if err := r.addTree(archive, dir, ".", true); err != nil {
 			return err
 		}
 		return archive.Close()
