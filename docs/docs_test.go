@@ -131,7 +131,7 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 	for _, setting := range settings.Flags() {
 		flags = append(flags, setting.Name)
 	}
-	ofOthers := regexp.MustCompile(`systemd-creds .*`)
+	ofOthers := regexp.MustCompile(`(systemd-creds|systemctl) .*`)
 	named := allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), ""))
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))

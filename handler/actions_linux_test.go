@@ -107,6 +107,7 @@ func TestSharedActionRunsAfterTheLastRequest(t *testing.T) {
 }
 
 func TestActionsThatOthersCouldChangeAreRefused(t *testing.T) {
+	needConfinement(t)
 	dir, out := folder(t), writableFolder(t)
 	loose := write(t, filepath.Join(dir, "loose"), "#!/bin/sh\n", 0o777)
 	given := write(t, filepath.Join(dir, "given"), "#!/bin/sh\n", 0o755)

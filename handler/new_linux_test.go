@@ -86,6 +86,7 @@ func TestUnusableWritablePathsAreRefused(t *testing.T) {
 		filepath.Join(shared, "filelink"):  "name " + filepath.Join(dir, "real", "file"),
 		filepath.Join(shared, "link/file"): "name " + filepath.Join(dir, "real", "file"),
 		filepath.Join(dir, "fifo"):         "neither",
+		filepath.Join(dir, "absent.txt"):   "fix: run `install -D ",
 		"/dev/null":                        "neither",
 		dir:                                "rewrite it",
 		"/":                                "rewrite it",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // knownRefusals lists errors of common programs for which the general advice about paths would mislead.
@@ -57,9 +58,9 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 			continue
 		}
 		notes = append(notes,
-			fmt.Sprintf("refused: %q; to write there, add it or its folder to writable (handler-writable), "+
-				"and make the handler's user its owner; to read or run it, give this user permission in its mode",
-				path))
+			fmt.Sprintf("refused: %q; to write there, add it to writable, or start the agent with %s; "+
+				"to read or run it, give the handler's user permission in its mode",
+				path, "--handler-writable="+shell.Quote(path)))
 	}
 	if hasRefusalWithoutPath(r) {
 		notes = append(notes, "refused: a file whose full path the program did not print; to write there, add its folder to writable (handler-writable)")

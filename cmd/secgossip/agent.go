@@ -45,6 +45,7 @@ func newAgentCmd(e *env) *cobra.Command {
 			// Command-line flags override the files, also after a reload.
 			flags = serfValues.Merge(flags)
 			all, badValues := inFile.Merge(flags).Parse()
+			e.warnOfKeeperSettings(home, inFile.Merge(flags))
 			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badSerfFlags, badValues)
 			if check && (badFile == nil || isPartial) {
@@ -73,6 +74,7 @@ func newAgentCmd(e *env) *cobra.Command {
 			reload := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
 				e.warnOfBackupCopies(file)
+				e.warnOfKeeperSettings(home, inFile)
 				all, badValues := inFile.Merge(flags).Parse()
 				return all, errors.Join(err, inFile.CheckFilters(), badValues)
 			}
@@ -128,6 +130,13 @@ func (e *env) settingsOfFlags(flags *pflag.FlagSet) (values settings.Values, err
 func (e *env) warnOfBackupCopies(files *settings.Files) {
 	for _, path := range files.ListIgnoredCopies() {
 		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")
+	}
+}
+
+// warnOfKeeperSettings warns of a setting that only a keeper uses. It is no mistake, because hosts may share settings.
+func (e *env) warnOfKeeperSettings(home homedir.Home, values settings.Values) {
+	if values.Text("rotate-every") != "" && !home.IsEmpty() && !home.HasIssuer() {
+		e.warn("rotate-every has no effect here, because only keepers rotate the gossip key; set it on the keepers")
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // enrollFlags holds the flags of enroll.
@@ -82,9 +83,16 @@ func newEnrollCmd(e *env) *cobra.Command {
 func (e *env) printEnrolledClient(home homedir.Home, name, cluster pki.Name) error {
 	e.recordChange("client %s was enrolled in %s", name, home)
 	return e.printResult(map[string]string{"client": string(name), "home": string(home)}, func(w io.Writer) {
-		fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  secgossip --home %s members\n",
-			name, cluster, shell.Quote(string(home)))
+		fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  %s\n", name, cluster, suggestFirstCommand(home))
 	})
+}
+
+// suggestFirstCommand returns a command that the new client may run, and that changes nothing.
+func suggestFirstCommand(home homedir.Home) string {
+	if operator, err := home.LoadClient(time.Now()); err == nil && hasGrant(operator, rpcauth.MembersRead) {
+		return fmt.Sprintf("secgossip --home %s members", shell.Quote(string(home)))
+	}
+	return fmt.Sprintf("secgossip --home %s agents", shell.Quote(string(home)))
 }
 
 // enrollInput holds the input of enroll: an invitation, or a home from `pki issue --out -`.

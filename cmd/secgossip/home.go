@@ -78,9 +78,16 @@ func (e *env) home() (homedir.Home, error) {
 	return homedir.Default()
 }
 
-// explainMissingClient adds a hint to the error of Home.LoadClient if the user may have added or forgotten sudo. Root
-// and other users have different default homes.
+// explainMissingClient adds a hint to the error of Home.LoadClient if the home is a file, or if the user may have added
+// or forgotten sudo. Root and other users have different default homes.
 func (e *env) explainMissingClient(home homedir.Home, err error) error {
+	if info, statErr := os.Stat(string(home)); statErr == nil && !info.IsDir() {
+		return problem.New(fmt.Errorf("%q is a file, but a home is a folder", home),
+			"create the folder from that file, and use --home client. For a packed CI secret, run {}. "+
+				"For an invitation or the output of pki issue, run {}",
+			problem.Here("mkdir -m 700 client && base64 -d < {1} | tar -C client -xz", home),
+			problem.OnOther("secgossip --home client enroll < {1}", home))
+	}
 	if !errors.Is(err, homedir.ErrMissing) || !home.IsEmpty() && !home.HasNodeAlone() {
 		return err
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -30,6 +32,21 @@ func (e *env) ownSocket() string {
 	}
 	if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
 		return socket
+	}
+	return ""
+}
+
+// askLocalRPCAddr returns the RPC address of the home's agent, if the session has called the default address and that
+// agent listens elsewhere. Otherwise it returns an empty string.
+func (s *session) askLocalRPCAddr() string {
+	if s.addr != defaultRPC || s.ownSocket == nil || s.ownSocket() == "" {
+		return ""
+	}
+	host := client.OpenSocket(s.ownSocket())
+	defer host.Close()
+	info, _ := rpc.CallWithTimeout(context.Background(), time.Second, host.GetInfo, new(secgossipv1.GetInfoRequest))
+	if addr := info.GetSections()["agent"].GetValues()["rpc_addr"]; addr != defaultRPC {
+		return addr
 	}
 	return ""
 }

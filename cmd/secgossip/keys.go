@@ -43,11 +43,22 @@ func newRotateCmd(e *env) *cobra.Command {
 	return cmd
 }
 
+// errTypedKey is returned if a user handles a gossip key as in Serf. It omits the argument, which may be a secret.
+var errTypedKey = problem.New(
+	fmt.Errorf("%w: gossip keys are made by keepers and never typed, copied or shown", errUsage),
+	"{} makes the first one, {} the next", problem.Here("secgossip init"), problem.Here("secgossip keys rotate"))
+
 func newKeysInstallCmd(e *env) *cobra.Command {
 	return e.configureRotationCmd(&cobra.Command{
 		Use:     "install",
 		Short:   "Create a new gossip key and send it to all nodes",
 		Example: "  secgossip keys install",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return errTypedKey
+			}
+			return nil
+		},
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_INSTALL})
 }
 

@@ -24,6 +24,10 @@ func acceptPayloadArgument(
 		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
 			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", errUsage, args[0], flag.Name, args[0])
 		}
+		if len(args) > 1 && isWaitMissingEquals(cmd, args[0]) {
+			return problem.New(fmt.Errorf("%w: %s", errUsage, waitNeedsEquals),
+				"to fire an event with the name done, put -- before the name")
+		}
 		payload := args[1:]
 		if cmd.ArgsLenAtDash() < 0 {
 			var err error
@@ -31,12 +35,11 @@ func acceptPayloadArgument(
 				return err
 			}
 		}
-		if wait := cmd.Flags().Lookup("wait"); isWaitMissingEquals(wait, args[0]) {
-			const note = "done is the name of the event here; to wait for handlers, write --wait=done"
+		if isWaitMissingEquals(cmd, args[0]) || isWaitMissingEquals(cmd, payload...) {
 			if len(payload) > 1 {
-				return fmt.Errorf("%w: %s", errUsage, note)
+				return fmt.Errorf("%w: %s", errUsage, waitNeedsEquals)
 			}
-			cmd.PrintErrln("secgossip:", note) // no error, because an event may have this name
+			cmd.PrintErrln("secgossip:", waitNeedsEquals) // no error, because a name or a payload may be this word
 		}
 		if len(payload) > 1 {
 			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", errUsage, len(payload), args[0])
@@ -70,13 +73,17 @@ func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 	return apart
 }
 
+const waitNeedsEquals = "done is no value of --wait here; to wait for handlers, write --wait=done"
+
 // isWaitMissingEquals reports whether the user has probably typed `--wait done` instead of `--wait=done`.
-func isWaitMissingEquals(wait *pflag.Flag, name string) bool {
-	if wait == nil || !wait.Changed || name != doneWord {
+func isWaitMissingEquals(cmd *cobra.Command, args ...string) bool {
+	wait := cmd.Flags().Lookup("wait")
+	if wait == nil || cmd.ArgsLenAtDash() >= 0 {
 		return false
 	}
 	value, ok := wait.Value.(*eventWait)
-	return ok && !value.isForHandlers
+	isDone := func(arg string) bool { return arg == doneWord || strings.HasPrefix(arg, doneWord+":") }
+	return ok && !value.isForHandlers && value.limit == defaultWait && slices.ContainsFunc(args, isDone)
 }
 
 // payloadArgs parses the flags among the arguments after NAME, and returns the remaining arguments.

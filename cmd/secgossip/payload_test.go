@@ -144,7 +144,9 @@ func TestSerfCommandLinesAreNormalized(t *testing.T) {
 		"event -coalesce run -5":              "event --coalesce run -5",
 		"event -- -run -5":                    "event -- -run -5",
 		"rtt web-1 -json":                     "rtt web-1 -json",
+
 		"agent -bind 127.0.0.1 -encrypt KEY -syslog -node=x -retry-join a": "agent --bind=127.0.0.1 --retry-join=a",
+
 		"-v":               "--version",
 		"members -help":    "members --help",
 		"members -h":       "members -h",

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -42,6 +43,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 	}()
 	read, stop := e.untilStdoutClosed(context.Background())
 	defer stop()
+	var handlerFlags settings.Values
 	return command.Run(command.Host{
 		Read:   read,
 		Stdout: sanitizeIfTerminal(e.stdout),
@@ -69,12 +71,13 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 			}
 			return safeLines(e.localizeHint(hintOf(err)))
 		},
-		RunAgent: e.serfAgent,
+		DefineAgentFlags: func(flags *flag.FlagSet) { defineHandlerFlags(flags, &handlerFlags) },
+		RunAgent:         func(flags config.Config, files []string) int { return e.serfAgent(flags, handlerFlags, files) },
 	}, args)
 }
 
 // serfAgent runs `serf agent` and returns its exit code. The Serf settings override the settings of the home.
-func (e *env) serfAgent(flags config.Config, files []string) int {
+func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files []string) int {
 	from, log, err := os.Pipe()
 	if err != nil {
 		e.warn(err.Error())
@@ -109,7 +112,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 			return settings.Settings{}, err
 		}
 		// serf.CopyLog converts the text format to Serf's format
-		return inHome.Merge(translated).Add("log-format", logs.Text).Parse()
+		return inHome.Merge(translated).Merge(handlerFlags).Add("log-format", logs.Text).Parse()
 	}
 	all, err := merge(own.Read())
 	if err != nil {

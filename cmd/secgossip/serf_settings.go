@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -23,6 +24,24 @@ func (e *env) settingsOfSerf(home homedir.Home) (settings.Values, error) {
 		return nil, err
 	}
 	return e.translateSerfSettings(serfConfig, home)
+}
+
+// defineHandlerFlags gives `serf agent` the flags for the sandbox, which the refusals of a handler recommend. Parsing
+// adds their values to values.
+func defineHandlerFlags(flags *flag.FlagSet, values *settings.Values) {
+	for _, setting := range settings.Flags() {
+		if !strings.HasPrefix(setting.Name, "handler-") {
+			continue
+		}
+		define := flags.Func
+		if setting.Kind == settings.Boolean {
+			define = flags.BoolFunc
+		}
+		define(setting.Name, strings.ReplaceAll(setting.Help, "`", ""), func(text string) error {
+			*values = values.Merge(settings.Values(nil).Add(setting.Name, text))
+			return nil
+		})
+	}
 }
 
 // translateSerfSettings translates Serf settings, and warns about each setting that has no equivalent.

@@ -46,7 +46,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			}
 			defer s.Close()
 			view, err := s.waitUntil(cmd.Context(), deadline, reached)
-			if own := e.socketIfEvicted(err); own != nil {
+			if own := e.socketAfter(err); own != nil {
 				defer own.Close()
 				s = own
 				view, err = s.waitUntil(cmd.Context(), deadline, reached)

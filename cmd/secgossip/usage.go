@@ -94,13 +94,23 @@ func flagNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// unknownCommandHint returns the hint for an unknown subcommand, with a suggestion if a similar name exists.
+// unknownCommandHint returns the hint for an unknown subcommand. It suggests the commands of that name in groups, and
+// a command with a similar name.
 func unknownCommandHint(cmd *cobra.Command, word string) problem.Fix {
 	all := problem.Do("{} lists the commands", problem.Here(cmd.CommandPath()+" --help"))
-	if nearest := scalar.NearestWord(word, visibleCommands(cmd)); nearest != "" {
-		return problem.Do("do you mean {}? {}", problem.Here(cmd.CommandPath()+" {1}", nearest), all)
+	var candidates []problem.Fix
+	for _, group := range cmd.Commands() {
+		if below := subcommand(group, word); below != nil && below.IsAvailableCommand() {
+			candidates = append(candidates, problem.Here(below.CommandPath()))
+		}
 	}
-	return all
+	if nearest := scalar.NearestWord(word, visibleCommands(cmd)); nearest != "" {
+		candidates = append(candidates, problem.Here(cmd.CommandPath()+" {1}", nearest))
+	}
+	if len(candidates) == 0 {
+		return all
+	}
+	return problem.Do("do you mean {}? {}", problem.Join(" or ", candidates...), all)
 }
 
 // helpFiles holds the long description of each command, in a file with the name of its manual page.

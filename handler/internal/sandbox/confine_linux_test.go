@@ -114,6 +114,7 @@ func TestLimitsHold(t *testing.T) {
 
 func TestForkBombIsHarmless(t *testing.T) {
 	needRoot(t)
+	needNamespaces(t)
 	// Use another user than the other tests, because the kernel may count all processes of a user on the
 	// host.
 	const user = "daemon"

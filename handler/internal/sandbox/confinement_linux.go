@@ -176,8 +176,7 @@ func (c *Confinement) checkWritable(path string) error {
 	found, err := openWritable(physical)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return problem.WithFix(fmt.Errorf("writable path %q does not exist", path),
-			"{}", problem.Here("install -d -o {1} {2}", c.account.uid, physical))
+		return problem.WithFix(fmt.Errorf("writable path %q does not exist", path), "{}", c.suggestCreation(physical))
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}

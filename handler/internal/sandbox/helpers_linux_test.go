@@ -49,6 +49,21 @@ func needConfinement(t testing.TB) {
 	}
 }
 
+func needNamespaces(t testing.TB) {
+	t.Helper()
+	if hostIsolation() == noIsolation {
+		missing.Skipf(t, "needs namespaces, which this host or container refuses")
+	}
+}
+
+// needNoOuterFilter skips a test in a container or service that filters system calls itself.
+func needNoOuterFilter(t testing.TB) {
+	t.Helper()
+	if mode, _ := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); mode > 0 {
+		missing.Skipf(t, "needs a process without a seccomp filter")
+	}
+}
+
 // These are the default limits in tests. They are small, so that tests can reach them.
 const (
 	usualMemory    = 256 << 20

@@ -91,7 +91,7 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	}
 	plan := selfTestPlan{
 		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths,
-		Restrict: len(c.readablePaths) > 0 && !isAboveAnyPath(c.scratchRoot, c.readableRoots()),
+		Restrict: !slices.ContainsFunc(c.readableRoots(), c.containsScratchRoot),
 		Port:     port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser,
 		Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // selfTestLayers runs the self-test and returns the names of the enforced and of the missing layers.
@@ -48,13 +49,14 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 		"network":           {Config{Network: true}, []string{layerNetwork}},
 		"readable":          {Config{ReadablePaths: []string{"/usr"}}, nil},
 		"little of all":     {Config{Memory: MinMemory, Processes: 1, FileSize: MinFileSize}, nil},
+		"reads everything":  {Config{ReadablePaths: []string{"/"}}, nil},
 		"much of all":       {Config{Memory: 2 << 30, Processes: MaxProcesses, FileSize: 1 << 30}, nil},
 		"reduced, as it is": {Config{IsReduced: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.config.Program = script(t, "exit 0")
 			c := newConfinement(t, row.config)
-			_, missing := selfTestLayers(t, c)
+			_, lacking := selfTestLayers(t, c)
 			want := row.missing
 			if os.Geteuid() != 0 {
 				want = append([]string{layerUser}, want...)
@@ -71,7 +73,7 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 			if !c.confinesSignals() {
 				want = append(want, layerSignals)
 			}
-			if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(missing))); diff != "" {
+			if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(lacking))); diff != "" {
 				t.Errorf("missing layers (-want +got):\n%s", diff)
 			}
 		})
@@ -120,7 +122,8 @@ func shareAll(r *shim) { r.spec.Namespaces, r.spec.Parent = nil, os.Getpid() }
 
 // A trial that fails even without a layer would prove nothing.
 func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
-	needRoot(t)
+	missing.SkipWithoutCapability(t, unix.CAP_SYS_ADMIN, "to pass every trial")
+	needNoOuterFilter(t)
 	dir, err := newScratch(folder(t), account{})
 	if err != nil {
 		t.Fatal(err)

@@ -209,7 +209,8 @@ func checkAccess(spec *spec, program, script int) error {
 				shell.Quote("ReadWritePaths="+path), problem.Here("systemctl edit secgossip"))
 		case err != nil:
 			return problem.WithFix(fmt.Errorf("uid %d may not write to %q: %w", spec.UID, path, err),
-				"{}", problem.Here("chown -R {1} {2}", spec.UID, path))
+				"name only the file or folder that belongs to the handler. If this is that path, run {}",
+				problem.Here("chown -R {1} {2}", spec.UID, path))
 		}
 	}
 	return nil

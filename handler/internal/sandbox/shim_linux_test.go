@@ -45,6 +45,7 @@ func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 // The spec lists a namespace that the agent has not created.
 func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 	needRoot(t)
+	needNamespaces(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	r := runSpoiled(t, c, func(*spec) { c.permissions.Network = true })
 	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "the net namespace is the agent's") {
@@ -54,6 +55,7 @@ func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 
 // The checks of the shim must fail in a process that is not confined.
 func TestMissingCallFilterIsRefused(t *testing.T) {
+	needNoOuterFilter(t)
 	if err := new(spec).policy().VerifySeccompFilter(false); err == nil || !strings.Contains(err.Error(), "seccomp mode is 0") {
 		t.Errorf("got %v, want that there is no filter", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // writablePaths returns the writable paths for a new run, without symlinks. A link such as `current` may lead to
@@ -34,14 +35,36 @@ func (c *Confinement) writablePaths() ([]string, error) {
 	return paths, nil
 }
 
-// checkOverlap returns an error if physical, the target of a writable path, overlaps a private path.
+// checkOverlap returns an error if physical, the target of a writable path, overlaps a private path. It also
+// refuses a path that contains the scratch directories, because a run could then change the files of other runs.
 func (c *Confinement) checkOverlap(path, physical string) error {
 	for _, private := range c.privatePaths {
 		if IsPathWithin(physical, private) || IsPathWithin(private, physical) {
 			return fmt.Errorf("writable path %q overlaps %q, which belongs to the agent alone", path, private)
 		}
 	}
+	if IsPathWithin(c.scratchRoot, physical) && !c.isReduced {
+		subfolder := filepath.Join(physical, "handlers")
+		return problem.WithFix(fmt.Errorf("writable path %q contains the temporary folders of all runs", path),
+			"name a file or a subfolder instead, such as {}. To create that folder, run {}", shell.Quote(subfolder),
+			problem.Here("install -d -o {1} {2}", c.account.uid, subfolder))
+	}
 	return nil
+}
+
+// containsScratchRoot reports whether the scratch directories of runs lie within a folder.
+func (c *Confinement) containsScratchRoot(folder string) bool {
+	return IsPathWithin(c.scratchRoot, Resolve(folder))
+}
+
+// suggestCreation returns the commands that create a writable path as a file or a folder. The likelier kind is first.
+func (c *Confinement) suggestCreation(path string) problem.Fix {
+	folder := problem.Here("install -d -o {1} {2}", c.account.uid, path)
+	file := problem.Here("install -D -m 644 -o {1} /dev/null {2}", c.account.uid, path)
+	if extension := filepath.Ext(path); extension == "" || extension == ".d" || extension == filepath.Base(path) {
+		return problem.Do("run {} for a folder, or {} for a file", folder, file)
+	}
+	return problem.Do("run {} for a file, or {} for a folder", file, folder)
 }
 
 // resolveRootOwnedLinks returns a writable path without symlinks. The path need not exist.

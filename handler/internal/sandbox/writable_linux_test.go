@@ -51,3 +51,13 @@ func TestLinkThatAnotherUserCanReplaceIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestFolderOfAllRunsIsRefusedByNameAndItsSubfolderWorks(t *testing.T) {
+	root := folder(t)
+	_, err := New(withTestDefaults(Config{ScratchRoot: root, WritablePaths: []string{root}}))
+	if err == nil || !strings.Contains(err.Error(), root+"/handlers") || strings.Contains(err.Error(), "reduced") {
+		t.Fatalf("got %v, want a subfolder as the fix", err)
+	}
+	mkdir(t, root+"/handlers", 0o777)
+	selfTestLayers(t, newConfinement(t, Config{ScratchRoot: root, WritablePaths: []string{root + "/handlers"}}))
+}

@@ -171,8 +171,8 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 		"no Landlock":    {mounts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if test.mounts && !root {
-				missing.SkipPrivilegedf(t, "only root has mounts of its own")
+			if test.mounts {
+				missing.SkipWithoutCapability(t, unix.CAP_SYS_ADMIN, "to mount")
 			}
 			if !test.mounts && test.abi == 0 {
 				missing.Skipf(t, "this kernel has no Landlock")

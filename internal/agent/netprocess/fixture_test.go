@@ -78,9 +78,5 @@ func check(t *testing.T, err error) {
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
 	settings := loopback.Settings("event-handler=member-failed=/bin/true")
-	r, err := runner.New(newHome(t), settings, runner.Account{}, io.Discard)
-	if err == nil {
-		check(t, r.Close())
-	}
-	return err == nil
+	return runner.Check(newHome(t), settings) == nil
 }

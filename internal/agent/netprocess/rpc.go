@@ -50,6 +50,7 @@ func (p *process) startService(events *service.Hub) {
 		Streams:  events,
 		Logs:     p.logs,
 		Layers:   p.layers,
+		RPCAddr:  p.settings.LocalRPCAddr(),
 		Logger:   p.logger,
 		Context:  p.ctx,
 		LeaveCh:  p.leaveDone,

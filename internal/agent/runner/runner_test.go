@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -193,11 +194,7 @@ func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 // canRun reports whether handlers can be confined on this host.
 func canRun(t *testing.T) bool {
 	t.Helper()
-	r, err := newRunner(newHome(t), io.Discard, "event-handler=member-failed=/bin/true")
-	if err == nil {
-		check(t, r.Close())
-	}
-	return err == nil
+	return Check(newHome(t), loopback.Settings("event-handler=member-failed=/bin/true")) == nil
 }
 
 // The link must carry the complete stored output of all runs in the history.

@@ -36,6 +36,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	// The status comes first, so that the node's problems are current. After an error, it is the previous status.
 	status, _ := s.Runner.Status()
 	maps.Copy(sections, s.Node.Info())
+	sections["agent"]["rpc_addr"] = s.RPCAddr
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	for _, reported := range status.Handlers {

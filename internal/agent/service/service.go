@@ -38,6 +38,7 @@ type Config struct {
 	Logs     *logs.Hub
 	Layers   []handler.Layer // sandbox mechanisms that confine this process
 	Logger   *slog.Logger
+	RPCAddr  string // address at which local clients reach the agent
 
 	Context context.Context // cancelled when the agent stops
 	LeaveCh <-chan struct{} // closed when the node has left

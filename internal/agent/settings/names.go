@@ -103,7 +103,12 @@ func (f *Files) listUnread() (paths []string) {
 		entries, _ := os.ReadDir(folder) // Read reports unreadable folders
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(folder, entry.Name())
-			if entry.Type().IsRegular() && !isIgnoredName(name) && ignored(name) && containsSettings(path) {
+			if !entry.Type().IsRegular() || isIgnoredName(name) || !ignored(name) {
+				continue
+			}
+			// An editor may append .txt. Such a file counts even if all its keys are misspelled.
+			if stem, isText := strings.CutSuffix(strings.ToLower(name), ".txt"); isText && isSettingsFile(stem) ||
+				containsSettings(path) {
 				paths = append(paths, path)
 			}
 		}

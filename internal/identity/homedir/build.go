@@ -45,6 +45,14 @@ func (h Home) buildAtomically(ctx context.Context, fill func(draft Home) error) 
 	return h.buildPart(ctx, wholeHome, fill)
 }
 
+// makeConfigDir creates config.d if the home has a node, so that the operator can add settings with one command.
+func (h Home) makeConfigDir() error {
+	if !homeFileExists(h.filePath(fileNodeCert)) {
+		return nil
+	}
+	return os.MkdirAll(h.ConfigDir(), 0o755)
+}
+
 // wholeHome is the part argument of buildPart that selects the entire home.
 const wholeHome = "."
 
@@ -79,6 +87,9 @@ func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) 
 		}
 	}()
 	if err := fill(Home(draft)); err != nil {
+		return err
+	}
+	if err := Home(draft).makeConfigDir(); err != nil {
 		return err
 	}
 	if err := syncFolders(draft); err != nil {

@@ -124,6 +124,7 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 		for _, folder := range []string{dirState, dirRunner} {
 			_ = os.Rename(draft.rawPath(folder), h.rawPath(folder)) // optional: an agent creates them if missing
 		}
+		_ = h.makeConfigDir() // optional, and the identity is in place already
 		return nil
 	}))
 }

@@ -173,7 +173,7 @@ func (h Home) missingFileError(name string) *problem.Problem {
 			strings.Join(aside, " or "), h.filePath(folder))
 	case !homeFileExists(h.filePath(fileBundle)) && !homeFileExists(h.filePath("node")) && !homeFileExists(h.filePath("client")):
 		fix = problem.Do("make a new cluster here with {}, or make this host a member with {} and a line that {} "+
-			"prints on a keeper. If the home is another folder, name that folder with --home",
+			"prints on a keeper. If the home is another folder, name that folder with --home or SECGOSSIP_HOME",
 			problem.Here("secgossip init --cluster NAME --node NAME"), problem.Here("secgossip enroll"),
 			problem.OnKeeper("secgossip invite NAME"))
 	case strings.HasPrefix(name, "client/") && h.HasNodeAlone():

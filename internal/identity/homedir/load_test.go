@@ -79,7 +79,7 @@ func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 		switch {
 		case slices.Contains(secretFiles, filepath.ToSlash(name)):
 			want = "-rw-------"
-		case mode[0] == '-':
+		case mode[0] == '-', name == folderConfig:
 			want = strings.ReplaceAll(mode[3:], "w", "-") // group and others have no write permission
 			mode = mode[3:]
 		}

@@ -6,6 +6,7 @@ package command
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"slices"
@@ -23,6 +24,8 @@ type Host struct {
 	Connect func(addr string) (serf.Agent, error)
 	// Hint returns advice on how to fix an error, or "".
 	Hint func(error) string
+	// DefineAgentFlags adds the flags of an agent that Serf lacks.
+	DefineAgentFlags func(*flag.FlagSet)
 	// RunAgent runs an agent and returns its exit code. flags holds Serf's settings from the command line,
 	// and files lists Serf's settings files and folders.
 	RunAgent func(flags config.Config, files []string) int

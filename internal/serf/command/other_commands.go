@@ -153,6 +153,7 @@ func runAgent(c *call) error {
 	var flags config.Config
 	var files []string
 	flags.DefineFlags(c.flags)
+	c.DefineAgentFlags(c.flags)
 	for _, name := range []string{"config-file", "config-dir"} { // one list for both flags preserves their order
 		c.flags.Func(name, "read Serf settings from *.json files; repeat for more", func(path string) error {
 			files = append(files, path)
