@@ -11,8 +11,10 @@ import (
 // cluster is the demo cluster. It has three nodes and two clients: memo, and the keeper's operator.
 type cluster struct {
 	*folder
-	nodes         []*lab.Node
-	firedPayloads []string // payloads of the fired events, in order
+	nodes          []*lab.Node
+	firedPayloads  []string // payloads of the fired events, in order
+	sandbox        string   // value of --handler-sandbox
+	canRunHandlers bool
 }
 
 // Names of the homes that contain a client. The keeper's home contains the operator.
@@ -22,10 +24,10 @@ const (
 )
 
 func newCluster(f *folder) *cluster {
-	return &cluster{folder: f, nodes: []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}}}
+	return &cluster{folder: f, sandbox: "strict", nodes: []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}}}
 }
 
-// makeHomes creates the homes of the nodes and of the client named "memo".
+// makeHomes creates the homes of the nodes and of the client named "memo", and the files that handlers write.
 func (c *cluster) makeHomes(ctx context.Context) error {
 	if err := c.Init(ctx, "demo", keeper); err != nil {
 		return err
@@ -35,19 +37,22 @@ func (c *cluster) makeHomes(ctx context.Context) error {
 			return err
 		}
 	}
+	for _, node := range c.nodes {
+		if err := c.Handlers.Create(c.Output(node.Name)); err != nil {
+			return err
+		}
+	}
 	return c.IssueClient(ctx, keeper, memo, "event:memresponse", "members:read")
 }
 
 // start starts the agents. The second and third agent join the first.
 func (c *cluster) start(ctx context.Context) error {
 	for i, node := range c.nodes {
-		if err := c.Handlers.Create(c.Output(node.Name)); err != nil {
-			return err
-		}
 		node.Flags = []string{
 			"--event-handler", c.Program("handler.sh"),
 			"--event-handler", "user=" + c.Program("tell.sh"),
 			"--event-handler", "set:deploy,user:deploy=" + c.Program("deploy.sh"),
+			"--handler-sandbox", c.sandbox,
 			"--handler-writable", c.writableDir,
 			"--handler-writable", c.Output(node.Name),
 		}

@@ -84,8 +84,13 @@ func runDemo(ctx context.Context, bin string, stdout, stderr io.Writer) (err err
 // runSteps runs the steps of the demo. Each step verifies the claims that it prints.
 func runSteps(ctx context.Context, n *narrator, c *cluster) error {
 	n.printLine("Three agents run on this host. All their files are in %s.", c.Path)
-	steps := []func(context.Context, *narrator, *cluster) error{
-		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain, deploy,
+	if err := startCluster(ctx, n, c); err != nil {
+		return err
+	}
+	type step func(context.Context, *narrator, *cluster) error
+	steps := []step{fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain, deploy}
+	if !c.canRunHandlers {
+		steps = []step{sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate}
 	}
 	for _, step := range steps {
 		if err := step(ctx, n, c); err != nil {
@@ -100,7 +105,7 @@ func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.makeHomes(ctx); err != nil {
 		return err
 	}
-	if err := c.start(ctx); err != nil {
+	if err := c.startWithBestSandbox(ctx, n); err != nil {
 		return err
 	}
 	if err := c.AwaitAlive(ctx, memo, c.nodes); err != nil {

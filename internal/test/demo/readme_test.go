@@ -1,9 +1,9 @@
 package main
 
 import (
-	"context"
+	"io"
 	"os"
-	"path/filepath"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,55 +15,51 @@ var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-func TestReadmeShowsTheRealOutputOfABrokenDeploy(t *testing.T) {
+// The test runs each command of the README's console blocks on the demo's cluster. The README may omit lines.
+func TestReadmeShowsRealOutput(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts three agents: make full runs it")
 	}
-	readme, err := os.ReadFile("../../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := regexp.MustCompile("(?s)```console\n\\$ (.*?)```").FindSubmatch(readme)
-	if block == nil {
-		t.Fatal("README.md has no console block, want the broken deploy")
-	}
-	output := runDeploy(t)
-	for line := range strings.Lines(string(block[1])) {
-		if !strings.Contains(normalizeOutput(output), normalizeOutput(line)) {
-			t.Errorf("README.md shows %q, but the demo prints:\n%s", line, output)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
-}
-
-// runDeploy starts the agents of the demo, and returns the output of its deploys.
-func runDeploy(t *testing.T) string {
-	t.Helper()
-	bin, err := program.Path()
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := newFolder(bin, filepath.Join(program.ForTest(t, "readme").Path, "mem.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	readme, err := os.ReadFile("../../../README.md")
+	must(err)
+	l := program.ForTest(t, "readme")
+	f, err := newFolder(l.Bin, l.PathOf("mem.txt"))
+	must(err)
 	defer f.removeFolders()
 	c := newCluster(f)
 	defer lab.StopAll(c.nodes)
-	ctx, fail := context.WithCancelCause(t.Context())
-	defer fail(nil)
-	var output strings.Builder
-	n := &narrator{output: &output, fail: fail}
-	for _, step := range []func(context.Context, *narrator, *cluster) error{startCluster, deploy} {
-		if err := step(ctx, n, c); err != nil {
-			c.showLogs(&output)
-			t.Fatalf("%v\n%s", err, &output)
+	must(startCluster(t.Context(), &narrator{output: io.Discard}, c))
+	must(c.IssueClient(t.Context(), keeper, "alice", "members:read", "keys:rotate", "event:flush"))
+	_, err = c.Ask(t.Context(), keeper, c.nodes[0], "set", "--wait", "deploy", goodRelease)
+	must(err)
+
+	examples := regexp.MustCompile("(?m)^\\$ secgossip (.*)\n([^$`]*)").FindAllStringSubmatch(string(readme), -1)
+	if len(examples) == 0 {
+		t.Fatal("README.md has no commands with output, want some")
+	}
+	for _, example := range examples {
+		args, client := strings.Fields(example[1]), "alice"
+		if args[0] == "set" {
+			client = keeper
+		}
+		args = append([]string{"--home", c.PathOf(client), "--rpc-addr", c.nodes[0].RPC}, args...)
+		output, _ := exec.CommandContext(t.Context(), c.Bin, args...).CombinedOutput() // some examples fail
+		for line := range strings.Lines(example[2]) {
+			if !strings.Contains(normalizeOutput(string(output)), normalizeOutput(line)) {
+				t.Errorf("README.md shows %q, but `secgossip %s` prints:\n%s", line, example[1], output)
+			}
 		}
 	}
-	return output.String()
 }
 
-// normalizeOutput removes the durations and the widths of columns, which differ between runs.
+// normalizeOutput removes durations, addresses, fingerprints and the widths of columns, which differ between runs.
 func normalizeOutput(text string) string {
-	text = regexp.MustCompile(`(?m) [\d.]+ s$`).ReplaceAllString(text, "")
+	text = regexp.MustCompile(`[\d.]+ m?s\b|[\d.]+:\d+|[0-9a-f]{8,}`).ReplaceAllString(text, "")
 	return regexp.MustCompile(` +`).ReplaceAllString(strings.ReplaceAll(text, "\n", " \n"), " ")
 }
