@@ -66,7 +66,7 @@ help: ## Show this list
 		/^[a-z]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: demo
-demo: build ## Watch three agents: events, refusals, a broken deploy and its rollback
+demo: build ## Watch three agents: events, refusals, a key rotation and a rolling deploy
 	$(GO) run ./internal/test/demo -bin bin/secgossip
 
 .PHONY: build
@@ -235,7 +235,7 @@ lab-programs:
 ROOT_PACKAGES := ./internal/test/field ./internal/test/lab ./internal/host/systemd ./handler \
 	./handler/internal/sandbox ./internal/host/disk
 ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/manual ./internal/test/packaging), \
-	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' .))
+	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
 # The tests of ROOT_PACKAGES mostly wait, so the other tests run meanwhile.
@@ -247,18 +247,34 @@ privileged: lab-programs ## Run the tests that need root
 	wait $$packages && test -z "$$failed"
 
 .PHONY: privileged-others
-privileged-others:
+privileged-others: enter
+	$(CONTAINED) $(TEST) -short -count=1 ./handler/internal/sandbox
+	$(CONTAINED) -landlock=false $(GO) run ./internal/test/demo -bin bin/lab/secgossip
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 	$(TEST) -run ThreeHostsDeploy $(TESTFLAGS) ./internal/test/manual
 	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
+
+# CONTAINED runs a command with Docker's default capabilities, a similar seccomp filter, and no cgroups or network.
+CONTAINED = unshare --pid --net --fork --mount-proc sh -ec \
+	'ip link set lo up; mount -t tmpfs -o ro none /sys/fs/cgroup; setsid -w bin/enter "$$@"; exit' -
+
+.PHONY: enter
+enter:
+	$(GO) mod download
+	$(GO) build -o bin/enter ./internal/test/container/enter
+
+.PHONY: container
+container: enter ## The demo and the short tests pass in a container; needs root
+	$(CONTAINED) $(MAKE) demo test TESTFLAGS=-count=1
+	$(CONTAINED) -landlock=false $(MAKE) demo test TESTFLAGS=-count=1
 
 .PHONY: manual
 manual: ## The commands of the manual work on hosts with systemd; needs root
 	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
 .PHONY: release-check
-release-check: platforms wine reproducible secretmemory races manual installed ## Run the slow checks as root, before a release
+release-check: platforms wine reproducible secretmemory races container manual installed ## Run the slow checks as root, before a release
 	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
 	bin/sim/simulator -all
 	bin/sim/simulator -new 1000
@@ -276,6 +292,13 @@ vet: ## go vet finds nothing
 lint: ## staticcheck finds nothing
 	set -e; staticcheck=$$($(GO) tool -n -modfile=tools/go.mod staticcheck); \
 	for module in $(LINTED); do (cd $$module && "$$staticcheck" ./...); done
+
+# VULNDB may name a local copy of the database, as in VULNDB=file:///srv/vulndb.
+SCANNED := ./cmd/... $(PUBLIC:%=./%/...)
+
+.PHONY: vulnerabilities
+vulnerabilities: ## govulncheck finds nothing in the product or this Go; needs the internet
+	$(GO) tool -modfile=tools/go.mod govulncheck $(VULNDB:%=-db %) $(SCANNED)
 
 .PHONY: imports
 imports: ## The source tree keeps to its layout

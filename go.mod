@@ -2,6 +2,8 @@ module github.com/secgossip/secgossip
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	connectrpc.com/connect/v2 v2.0.2
 	filippo.io/age v1.4.0

@@ -2,6 +2,8 @@ module github.com/secgossip/secgossip/compat
 
 go 1.26.0
 
+toolchain go1.26.8
+
 replace github.com/secgossip/secgossip => ../
 
 tool github.com/hashicorp/serf/cmd/serf

@@ -4,6 +4,8 @@ module github.com/secgossip/secgossip/tools/buf
 
 go 1.26.7
 
+toolchain go1.26.8
+
 tool github.com/bufbuild/buf/cmd/buf
 
 require (

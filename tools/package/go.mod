@@ -3,6 +3,8 @@ module github.com/secgossip/secgossip/tools/package
 
 go 1.26.4
 
+toolchain go1.26.8
+
 require (
 	github.com/CycloneDX/cyclonedx-go v0.12.0
 	github.com/google/go-containerregistry v0.22.1
