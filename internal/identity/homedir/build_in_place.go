@@ -125,6 +125,8 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 			_ = os.Rename(draft.rawPath(folder), h.rawPath(folder)) // optional: an agent creates them if missing
 		}
 		_ = h.makeConfigDir() // optional, and the identity is in place already
+		// Without the sync, a power cut may remove these folders with all their synced files.
+		_ = disk.SyncFolder(string(h))
 		return nil
 	}))
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -36,6 +37,7 @@ func (d StateDir) SetOwners(uid, gid int) error {
 	if err := top.Mkdir(dirState, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
+	_ = disk.SyncFolder(string(d)) // as in disk.MakeFolder
 	if err := chownFolder(top, dirState, uid, gid, func(fs.FileMode) fs.FileMode { return 0o700 }); err != nil {
 		return err
 	}

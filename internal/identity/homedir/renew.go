@@ -3,7 +3,6 @@ package homedir
 import (
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -16,7 +15,7 @@ import (
 // StoreRenewal atomically stores a renewed certificate and credential in dir. They must be valid and have the
 // name and keys of this home's node. New certificates in renewed.Bundle are stored too.
 func (h Home) StoreRenewal(dir StateDir, renewed Files, now time.Time) error {
-	if err := os.MkdirAll(dir.statePath("node"), 0o700); err != nil {
+	if err := disk.MakeFolder(dir.statePath("node")); err != nil {
 		return err
 	}
 	return disk.Transact(string(dir), func() ([]disk.File, error) { return h.renewedFiles(dir, renewed, now) })
