@@ -172,6 +172,13 @@ func (p *pull) scheduleRetry(now time.Time) {
 	p.nextTry = now.Add(wait/2 + rand.N(wait/2))
 }
 
+// isQuickByPackets reports whether one request by packets fetches the payload from its origin. That is safer than a
+// stream to another member, which may lack the payload or may just have failed.
+func (p *pull) isQuickByPackets(origin *guard.Peer) bool {
+	const partsPerRequest = 16
+	return p.event.Size <= partsPerRequest*wire.PartSize && origin.Record.Version().HasFeature(wire.PayloadParts)
+}
+
 // pickPullSource chooses the member to download a payload from. Attempts alternate between the origin and
 // another target of the event, because all targets pull the payload. Members that can be dialed are preferred.
 // soon is true if the pull should wait for a free slot at the origin. The caller must hold pulls.mu.
@@ -179,7 +186,7 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
 	if origin := pki.Name(w.event.Origin); w.attempts%2 == 0 && origin != b.config.Name {
 		switch p, _ := b.config.Members.LivePeer(origin); {
-		case p == nil, w.attempts%4 == 0 && !b.transport.CanDial(p):
+		case p == nil, w.attempts%4 == 0 && !b.transport.CanDial(p) && !w.isQuickByPackets(p):
 		case free(p):
 			return p, false
 		case now.Sub(w.nextTry) < pullOriginWait:
