@@ -227,7 +227,7 @@ var defences = map[string]string{
 		"TestInvalidRevocationOrdersAreRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
-	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
+	"C10": "TestFalseViewsCauseFewSyncs TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsForwardedUnderOneOriginSignatureOnly TestAnswersToSummariesAreRateLimited TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestInvalidSummaryIsRefused " +
