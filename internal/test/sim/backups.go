@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"os"
 	"time"
 
@@ -26,11 +27,12 @@ func (s *step) backUp(h *host) {
 		h.backup = &backup{snapshot: h.Disk.Snapshot(), madeAt: begun}
 	default:
 		s.sayf("a backup of %s is made", h.name)
-		if r := h.runCommand(passphrase, "backup", "-", "--passphrase-file", "-"); r.code == 0 {
+		r := h.runCommand(passphrase, "backup", "-", "--passphrase-file", "-")
+		if r.code == 0 {
 			h.backup = &backup{archive: r.stdout, madeAt: begun}
-		} else if !h.hadTrouble(anyTrouble, begun) {
-			s.failf("commands work without faults", "backup on %s ended with %v", h.name, r)
 		}
+		s.expectUnlessf(cmp.Or(h.excuseAgent(begun), h.excuseDisk(begun)), commandsWork, r.code == 0,
+			"backup on %s ended with %v", h.name, r)
 	}
 }
 

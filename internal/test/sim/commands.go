@@ -4,6 +4,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -57,8 +58,8 @@ func (m machine) runFor(limit time.Duration, stdin string, args ...string) resul
 	r := result{p.Code, stdout.String(), stderr.String(), begun}
 	m.world.detailf("     %s$ %.200s -> %d %s %s",
 		m.name, strings.Join(args, " "), r.code, compactText(r.stdout), compactText(r.stderr))
-	if r.code == 0 && slices.Contains(args, "--json") && !json.Valid(stdout.Bytes()) {
-		m.world.failf("output is JSON", "%q printed %q", args, r.stdout)
+	if r.code == 0 && slices.Contains(args, "--json") {
+		m.world.expectf("output is JSON", json.Valid(stdout.Bytes()), "%q printed %q", args, r.stdout)
 	}
 	return r
 }
@@ -69,9 +70,8 @@ const hangTime = 10 * time.Minute
 // runCommand runs a command line on the machine.
 func (m machine) runCommand(stdin string, args ...string) result {
 	r := m.runFor(hangTime, stdin, args...)
-	if time.Since(r.begunAt) >= hangTime && !m.world.hadTrouble(weeksPass, r.begunAt) {
-		m.world.failf("commands end", "%q still runs on %s after %v", args, m.name, hangTime)
-	}
+	m.world.expectUnlessf(agentIsOff.onlyIf(m.hadTrouble(weeksPass, r.begunAt)), "commands end",
+		time.Since(r.begunAt) < hangTime, "%q still runs on %s after %v", args, m.name, hangTime)
 	return r
 }
 
@@ -90,11 +90,13 @@ type client struct {
 	eviction *eviction // nil until its eviction begins
 }
 
+func (h *host) rpcAddress() string { return fmt.Sprintf("%s@%s:%d", h.name, h.Addr, kernel.RPCPort) }
+
 func addressTo(at *host, args []string) []string {
 	if at == anyAgent {
 		return append([]string{"--json"}, args...)
 	}
-	return append([]string{"--json", "--rpc-addr", fmt.Sprintf("%s@%s:%d", at.name, at.Addr, kernel.RPCPort)}, args...)
+	return append([]string{"--json", "--rpc-addr", at.rpcAddress()}, args...)
 }
 
 // askAgent runs a command of the administrator against an agent. Only the details of the timeline show the command.
@@ -112,27 +114,31 @@ func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 		r = c.runCommand("", addressTo(at, args)...)
 	}
 	s.sayf("  -> %.170v", r)
-	mustWork := !slices.Contains([]string{"get", "keys", "ban"}, args[0]) && c.eviction == nil && s.isCalm()
-	if mustWork && r.code != 0 && r.code != kernel.Killed && r.stdout == "" {
-		s.failf("commands work without faults", "%q at %s ended with %v", args, at.name, r)
-	}
-	agents := []*host{at}
-	if at == anyAgent {
-		agents = s.members
-	}
-	mayRefuse := func(h *host) bool { return !h.mustAccept(c, r.begunAt) }
-	if r.code == exitRefused && !slices.ContainsFunc(agents, mayRefuse) {
-		s.failf("honest clients stay accepted", "%q of %s at %s ended with %v", args, c.name, at.name, r)
-	}
+	s.checkCommand(c, at, args[0], r)
 	return r
 }
 
-// mustAccept reports whether an agent must have accepted a client since a time. A new agent refuses a token until a
-// member has sent it the certificate of the token's issuer. The issuer changes while weeks pass.
-func (h *host) mustAccept(c *client, since time.Time) bool {
-	w := h.world
-	hasIssuer := h.mustKnow(w.members[0], since) && !w.hadTrouble(wrongClock|weeksPass, w.recoveredAt)
-	return c.eviction == nil && h.isMember() && hasIssuer
+// checkCommand checks that a command has given a result. Its step checks the content of that result.
+func (s *step) checkCommand(c *client, at *host, name string, r result) {
+	hasResult := r.code == 0 || r.stdout != "" && (r.code == exitFailed || r.code == exitSilent) ||
+		isRightfulError(name, r)
+	if e := c.excuseCommand(at, name, r); s.number > 0 {
+		s.expectUnlessf(e, commandsWork, hasResult, "%s at %s ended with %v", name, at.name, r)
+	} else if e == "" && !hasResult {
+		s.failf(commandsWork, "%s at %s ended with %v", name, at.name, r)
+	}
+	var e excuse
+	for _, h := range s.listAgents(at, r.begunAt) {
+		e = cmp.Or(e, h.excuseRefusal(c, r.begunAt))
+	}
+	s.expectUnlessf(e, "honest clients stay accepted", r.code != exitRefused,
+		"%s of %s at %s ended with %v", name, c.name, at.name, r)
+}
+
+// isRightfulError reports whether an error is the documented result of a command.
+func isRightfulError(name string, r result) bool {
+	text := map[string]string{"get": "has no value", "keys": "rotation is"}[name] // getValue checks the first text
+	return r.code == exitFailed && text != "" && strings.Contains(r.stderr, text)
 }
 
 // pickClient returns a client that may fire events and set values.
@@ -143,16 +149,9 @@ func (s *step) pickClient() *client {
 	return s.admin
 }
 
-// isCalm reports whether nothing has disturbed the cluster between its latest recovery and now.
-func (w *world) isCalm() bool {
-	return !w.hadTrouble(anyTrouble, w.recoveredAt) && !w.hasOpenEviction()
-}
-
 // checkExitCode checks that the exit code of a command fits its output.
 func (w *world) checkExitCode(command string, r result, want int) {
-	if r.code != want {
-		w.failf("exit code of "+command, "got %v, want exit code %d", r, want)
-	}
+	w.expectf("exit codes fit the output", r.code == want, "%s: got %v, want exit code %d", command, r, want)
 }
 
 // silentIf returns the exit code of a command for which this number of hosts did not answer.

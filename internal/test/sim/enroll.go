@@ -3,7 +3,7 @@
 package sim
 
 import (
-	"fmt"
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -28,8 +28,7 @@ func (s *step) foundCluster(t traits) {
 		"--passphrase-file", "-")
 	s.addMember(first)
 	time.Sleep(time.Second)
-	s.admin = &client{machine: s.addMachine("admin")}
-	s.admin.mustRun(first.mustRun("", "invite", "client", s.admin.name, "--grant", "admin"), "enroll")
+	s.admin = s.enrollClient("admin", "admin")
 	for len(s.members) < t.keepers {
 		s.mustGrow(s.issueKeeper())
 	}
@@ -51,11 +50,11 @@ func (s *step) mustGrow(h *host) *host {
 	return h
 }
 
-// enrollCI creates a client that may only fire events and set values.
-func (s *step) enrollCI() {
-	c := &client{machine: s.addMachine(fmt.Sprint("ci-", len(s.evictions)+1))}
-	c.mustRun(s.members[0].mustRun("", "invite", "client", c.name, "--grant", "event:*"), "enroll")
-	s.ci = c
+// enrollClient invites a client through the first keeper.
+func (w *world) enrollClient(name, grant string) *client {
+	c := &client{machine: w.addMachine(name)}
+	c.mustRun(w.members[0].mustRun("", "invite", "client", name, "--grant", grant), "enroll")
+	return c
 }
 
 // enrollHost invites a host through a keeper and starts its agent. It returns nil if a command fails.
@@ -64,8 +63,12 @@ func (s *step) enrollHost(keeper *host) *host {
 	h.IsBehindNAT, keeper.isPinned = s.traits.hasNAT && s.oneIn(2), true
 	s.sayf("%s invites %s (behind NAT: %t)", keeper.name, h.name, h.IsBehindNAT)
 	r := s.admin.runCommand("", addressTo(keeper, []string{"invite", h.name})[1:]...)
-	if r.code == 0 {
+	if s.checkCommand(s.admin, keeper, "invite", r); r.code == 0 {
+		since := r.begunAt
 		r = h.runCommand(r.stdout, "enroll", "--advertise", h.Addr.String())
+		e := cmp.Or(keeper.excuseAgent(since), keeper.excuseDisk(since),
+			notHealedYet.onlyIf(h.hadPathTrouble(keeper, since)))
+		s.expectUnlessf(e, "invited hosts enroll", r.code == 0, "enroll on %s ended with %v", h.name, r)
 	}
 	if r.code != 0 {
 		s.sayf("  -> %.170v", r)

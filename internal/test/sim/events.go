@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,13 +86,17 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 	}
 	s.checkTargets("event --wait", at, e.filter, r, report.Confirmed, report.Missing)
 	s.checkReachable("event --wait", at, r, report.Confirmed)
+	if c.eviction == nil {
+		s.checkAnswers("event --wait", at, e.filter, r, slices.DeleteFunc(slices.Clone(report.Missing),
+			func(name string) bool { return !e.isFor(s.findHost(name)) }))
+	}
 	switch {
 	case wait == waitDone:
 		s.checkDone(e, report.Hosts, r)
 	case len(report.Confirmed)+len(report.Missing) > 0:
 		s.checkExitCode("event --wait", r, silentIf(len(report.Missing)))
-	case r.code == 0:
-		s.failf("success needs a selected host", "event --wait %q: %v", e.filter.flags(), r)
+	default:
+		s.expectf("success needs a selected host", r.code != 0, "event --wait %q: %v", e.filter.flags(), r)
 	}
 	return r
 }
@@ -108,6 +113,10 @@ func (w *world) checkDone(e *event, states []hostState, r result) {
 		count[s.State]++
 		if h := w.findHost(s.Node); h != nil && h.isMember() {
 			w.checkResult("event --wait=done", e, h, s.State, e.isFor(h), r)
+			if e.hasEndedOn(h, time.Now().Add(-w.reportTime())) && e.client.excuseCommand(e.origin, "event", r) == "" {
+				w.expectUnlessf(e.origin.excusePath(h, r.begunAt), "waits report finished runs",
+					s.State == stateDone || s.State == stateFailed, "%d has ended on %s: %v", e.number, h.name, r)
+			}
 		}
 	}
 	w.checkTargets("event --wait=done", e.origin, e.filter, r, names)
@@ -118,11 +127,14 @@ func (w *world) checkDone(e *event, states []hostState, r result) {
 	w.checkExitCode("event --wait=done", r, want)
 }
 
+// reportTime limits how long a waiting command takes to learn of a result on a healthy host.
+func (w *world) reportTime() time.Duration { return w.healingTime() / 2 }
+
 // isFor reports whether the filter of the event has selected a host all the time since the event was fired.
 func (e *event) isFor(h *host) bool {
 	always, _ := e.filter.matchHost(h, e.firedAt)
 	margin := 2 * time.Second // an agent ignores events from before its first start or a restore, by its clock
-	if h.world.hadTrouble(skewedClock, h.createdAt) {
+	if h.hadTrouble(skewedClock, e.firedAt.Add(-2*maxSkew)) || e.client.hadTrouble(skewedClock, e.firedAt) {
 		margin += 2 * maxSkew
 	}
 	return always && h.createdAt.Add(margin).Before(e.firedAt) && !h.hadTrouble(wiped, e.firedAt.Add(-margin))
@@ -131,23 +143,18 @@ func (e *event) isFor(h *host) bool {
 // checkTaskRun checks the start of a run for an event or a query.
 func (h *host) checkTaskRun(t *task, r *run, input string) {
 	w, e := h.world, t.event
-	if input != t.payload {
-		w.failf("payloads arrive unchanged", "%s runs %s with %.40q, want %.40q", h.name, r.program, input, t.payload)
-	}
+	w.expectf("payloads arrive unchanged", input == t.payload,
+		"%s runs %s with %.40q, want %.40q", h.name, r.program, input, t.payload)
 	earlier := h.runsSinceWipe(r.runKey)
-	if len(earlier) > 0 && (r.program != "again" || !h.hadTrouble(down, earlier[len(earlier)-1].startedAt)) {
-		w.failf("events run at most once", "%s runs %s for %d again", h.name, r.program, t.number)
-	}
+	w.expectf("events run at most once",
+		len(earlier) == 0 || r.program == "again" && h.hadTrouble(down, earlier[len(earlier)-1].startedAt),
+		"%s runs %s for %d again", h.name, r.program, t.number)
 	if e == nil {
 		return
 	}
-	if _, ever := e.filter.matchHost(h, e.firedAt); !ever {
-		w.failf("events run only on selected hosts", "%s runs %d, whose filter is %q",
-			h.name, t.number, e.filter.flags())
-	}
-	if h.eviction.isConfirmedByAll(e.firedAt) && e.origin != h { // a client may not know of the eviction
-		w.failf("evicted hosts get no events", "%s runs %d", h.name, t.number)
-	}
+	_, ever := e.filter.matchHost(h, e.firedAt)
+	w.expectf("events run only on selected hosts", ever,
+		"%s runs %d, whose filter is %q", h.name, t.number, e.filter.flags())
 	if len(earlier) == 0 {
 		h.checkOrder(e, r)
 	}
@@ -164,18 +171,22 @@ func (h *host) checkOrder(e *event, r *run) {
 		later := w.tasks[other.input].event
 		return later.origin == e.origin && !e.acceptedAt.IsZero() && e.acceptedAt.Before(later.firedAt)
 	})
-	if i < 0 || e.origin.hadTrouble(wiped, e.firedAt) || w.hadTrouble(wrongClock, e.firedAt) {
-		return
+	since := e.firedAt
+	wasHeldUp := w.traits.isRough() || h.hadPathTrouble(e.origin, since.Add(-w.healingTime())) ||
+		e.hadTrouble(h, paused|fullDisk|slowDisk) || len(e.payload) > maxInlinePayload && e.hadTrouble(h, down)
+	excuse := cmp.Or(stateIsLost.onlyIf(e.origin.hadTrouble(wiped, since)),
+		clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)), eventHeldUp.onlyIf(wasHeldUp && e.name != "ship"))
+	description := fmt.Sprintf("%s runs %s for %d after a later event through %s",
+		h.name, r.program, e.number, e.origin.name)
+	w.expectUnlessf(excuse, "events run in order", i < 0, "%s", description)
+	if i >= 0 && excuse == eventHeldUp && h.started[i].ltime-r.ltime > 1000 { // the same second may cause no mark
+		kernel.Outside(func() { go h.checkLateNote(e, r, description) })
 	}
-	description := fmt.Sprintf("%s runs %s for %d after %d, both through %s",
-		h.name, r.program, e.number, h.started[i].input, e.origin.name)
-	wasHeldUp := w.traits.isRough() || w.hadTrouble(paused|isolated|impaired|fullDisk|slowDisk, e.firedAt) ||
-		len(e.payload) > maxInlinePayload && w.hadTrouble(down, e.firedAt)
-	if !wasHeldUp || e.name == "ship" {
-		w.failf("events run in order", "%s", description)
-	} else if h.started[i].ltime-r.ltime > 1000 { // events of the same second may get no mark
-		kernel.Outside(func() { w.users.Go(func() { h.checkLateNote(e, r, description) }) })
-	}
+}
+
+// hadTrouble reports whether a host or the origin of the event has had any of the troubles since the event was fired.
+func (e *event) hadTrouble(h *host, t trouble) bool {
+	return h.hadTrouble(t, e.firedAt) || e.origin.hadTrouble(t, e.firedAt)
 }
 
 // maxInlinePayload is the size of the largest payload that travels with its event.
@@ -185,9 +196,9 @@ const maxInlinePayload = 512
 func (h *host) checkLateNote(e *event, r *run, description string) {
 	time.Sleep(slowRun + time.Second)
 	shown := h.runCommand("", "handlers", "runs", "--event", e.id)
-	isListed := r.state != stateRunning && !h.hadTrouble(down|paused|slowDisk, e.firedAt)
-	if isListed && !strings.Contains(shown.stdout, "out of order") {
-		h.world.failf("late runs are marked", "%s: %v", description, shown)
+	if r.state != stateRunning {
+		h.world.expectUnlessf(h.excuseAgent(e.firedAt), "events run in order",
+			strings.Contains(shown.stdout, "out of order"), "%s, without a mark: %v", description, shown)
 	}
 }
 

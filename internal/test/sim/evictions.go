@@ -16,6 +16,7 @@ type eviction struct {
 	begunAt     time.Time
 	confirmedAt map[*host]time.Time // end of the first command that named the host as confirmed
 	output      string              // of `evict` and `status`
+	isSkewed    bool                // the clocks of the keepers differed by more than the age of the identity
 	isComplete  bool                // a recovery has checked the eviction
 }
 
@@ -43,11 +44,29 @@ func (e *eviction) isConfirmedByAll(at time.Time) bool {
 	})
 }
 
-// canEvict reports whether the clocks allow an eviction. An identity can count as issued after its eviction if the
-// clocks of two keepers differ by more than its age. So no clock goes wrong while an eviction is open, either.
-func (w *world) canEvict(m machine) bool {
-	isOld := time.Since(m.addedAt) > 3*maxSkew
-	return !w.hadTrouble(wrongClock, m.addedAt) && (isOld || !w.hadTrouble(skewedClock, m.addedAt))
+// canEvict reports whether the clocks of the keepers allow an eviction; see clockIsWrong. Otherwise an identity can
+// count as issued after its eviction.
+func (w *world) canEvict(m machine) bool { return !w.hadKeeperTrouble(wrongClock, m.addedAt) }
+
+func (w *world) hadKeeperTrouble(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.isKeeper && h.hadTrouble(t, since) })
+}
+
+// beginClientEviction records that the eviction of a client begins.
+func (w *world) beginClientEviction(c *client) *eviction {
+	if c == w.ci {
+		w.ci = nil
+	}
+	c.eviction = w.beginEviction("client", c.name)
+	c.eviction.isSkewed = time.Since(c.addedAt) < 2*maxSkew && w.hadKeeperTrouble(skewedClock, c.addedAt)
+	return c.eviction
+}
+
+// beginHostEviction records that the eviction of a member begins.
+func (w *world) beginHostEviction(h *host) *eviction {
+	h.eviction = w.beginEviction("node", h.name)
+	w.members = w.membersWhere((*host).isMember)
+	return h.eviction
 }
 
 func (w *world) hasOpenEviction() bool { return slices.ContainsFunc(w.evictions, (*eviction).isOpen) }
@@ -68,9 +87,7 @@ func (s *step) evictHost() {
 		return
 	}
 	keeper.isPinned = true
-	h.eviction = s.beginEviction("node", h.name)
-	s.members = s.membersWhere((*host).isMember)
-	s.evictIdentity(h.eviction, keeper)
+	s.evictIdentity(s.beginHostEviction(h), keeper)
 }
 
 // evictClient evicts the client of the deploy jobs, while its runs wait and its values are open.
@@ -92,20 +109,31 @@ func (s *step) evictClient() {
 		return
 	}
 	keeper := pick(s, s.keepers()...)
-	keeper.isPinned, s.ci = true, nil
-	c.eviction = s.beginEviction("client", c.name)
-	s.evictIdentity(c.eviction, keeper)
-	at = s.pickAgent()
-	r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone)
-	if r.code == 0 && c.eviction.isConfirmedBy(at, r.begunAt) {
-		s.failf("evicted clients are refused", "%s accepts an event of %s", at.name, c.name)
+	keeper.isPinned = true
+	s.evictIdentity(s.beginClientEviction(c), keeper)
+	s.tryEvictedClient(c, s.pickAgent())
+}
+
+// tryEvictedClient checks that a host refuses a client whose eviction it has confirmed.
+func (s *step) tryEvictedClient(c *client, at *host) {
+	if r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone); c.eviction.isConfirmedBy(at, r.begunAt) {
+		s.expectf("evicted clients are refused",
+			r.code != 0 || s.isKnownFailure("evict-with-skewed-keeper", c.eviction.isSkewed),
+			"%s accepts an event of %s", at.name, c.name)
 	}
+}
+
+// evictReport is the output of `evict`.
+type evictReport struct {
+	Confirmed, Missing []string
+	Epoch              uint64
+	Fingerprint        string
 }
 
 // evictIdentity runs `evict`, checks its report, and reports whether all members have confirmed.
 func (s *step) evictIdentity(e *eviction, keeper *host) bool {
-	var report struct{ Confirmed, Missing []string }
-	r := s.callAgent(s.admin, keeper, "evict", e.kind, e.name, "--timeout=40s")
+	var report evictReport
+	r := s.callAgent(s.admin, keeper, "evict", e.kind, e.name)
 	e.output += r.stdout + r.stderr
 	if !r.decodeJSON(&report) || r.code != 0 && r.code != exitSilent {
 		return false
@@ -123,6 +151,8 @@ func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	}
 	s.checkTargets("evict", keeper, filter{}, r, report.Confirmed, report.Missing, stopped)
 	s.checkReachable("evict", keeper, r, report.Confirmed)
+	s.checkAnswers("evict", keeper, filter{}, r, report.Missing)
+	s.checkKeysAfterEviction(e, report, r)
 	s.checkExitCode("evict", r, silentIf(len(report.Missing)))
 	return !slices.ContainsFunc(report.Missing, s.isPermanent) // evict also lists the hosts that have vanished
 }
@@ -135,61 +165,58 @@ func (s *step) banNames() {
 		if keeper.ClockOffset > 10*day {
 			return // members refuse a revocation from so far in the future
 		}
-		s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i), "--timeout=5s")
+		s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i))
 	}
 }
 
 // checkPrincipal checks that a host starts nothing for a client whose eviction it has confirmed.
 func (h *host) checkPrincipal(r *run, principal string) {
 	for _, e := range h.world.evictions {
-		if e.kind == "client" && e.name == principal && e.isConfirmedBy(h, time.Now()) {
-			h.world.failf("evicted clients start nothing", "%s runs %s for %d of %s",
-				h.name, r.program, r.input, principal)
+		if e.kind == "client" && e.isConfirmedBy(h, time.Now()) {
+			h.world.expectf("evicted clients start nothing",
+				e.name != principal || h.world.isKnownFailure("evict-with-skewed-keeper", e.isSkewed),
+				"%s runs %s for %d of %s", h.name, r.program, r.input, principal)
 		}
 	}
 }
 
-// completeEvictions repeats each `evict` that has not reached all members, as an operator would.
-func (s *step) completeEvictions() error {
+// isStored reports whether a member has confirmed the eviction, and still has it.
+func (e *eviction) isStored() bool {
+	return slices.ContainsFunc(e.world.members, func(h *host) bool { return e.isConfirmedBy(h, time.Now().Add(1)) })
+}
+
+// repeatLostEvictions repeats each `evict` that has failed, or whose result was lost with a disk.
+func (s *step) repeatLostEvictions() {
 	for _, e := range s.evictions {
-		isUnconfirmed := func(h *host) bool { return !e.isConfirmedBy(h, time.Now()) }
-		if e.isOpen() && (len(e.confirmedAt) == 0 || isUnconfirmed(s.members[0])) && !s.evictIdentity(e, s.members[0]) {
-			return fmt.Errorf("evict %s does not succeed", e.name)
+		if e.isOpen() && !e.isStored() {
+			s.expectf("evictions succeed", s.evictIdentity(e, s.members[0]), "evict %s: %s", e.name, e.output)
 		}
 	}
-	return nil
 }
 
-// verifyRevocations returns an error unless all members list the same revocations, which include each eviction.
-func (w *world) verifyRevocations() error {
-	var first []string
-	for _, h := range w.members {
-		var report struct{ Revocations []struct{ Kind, Name string } }
-		if r := w.askAgent(h, "evict", "--list"); !r.decodeJSON(&report) {
-			return fmt.Errorf("evict --list at %s ended with %v", h.name, r)
+// listRevocations returns the sorted names that the host has revoked. They must include each stored eviction.
+func (h *host) listRevocations() (names []string, _ error) {
+	var report struct{ Revocations []struct{ Kind, Name string } }
+	if r := h.world.askAgent(h, "evict", "--list"); !r.decodeJSON(&report) {
+		return nil, fmt.Errorf("evict --list at %s ended with %v", h.name, r)
+	}
+	for _, r := range report.Revocations {
+		names = append(names, r.Name)
+	}
+	for _, e := range h.world.evictions {
+		if !e.isOpen() || !e.isStored() {
+			continue
 		}
-		var names []string
-		for _, r := range report.Revocations {
-			names = append(names, r.Name)
+		if time.Since(e.begunAt) < day && !slices.Contains(names, e.name) {
+			return nil, fmt.Errorf("%s lists the revocations %q, without %s", h.name, names, e.name)
 		}
-		slices.Sort(names)
-		if names = slices.Compact(names); h == w.members[0] {
-			first = names
-		}
-		isMissing := func(e *eviction) bool {
-			return e.isOpen() && time.Since(e.begunAt) < day && !slices.Contains(names, e.name)
-		}
-		if !slices.Equal(names, first) || slices.ContainsFunc(w.evictions, isMissing) {
-			return fmt.Errorf("%s lists the revocations %q, and %s lists %q", h.name, names, w.members[0].name, first)
-		}
-		listed, _ := w.listMembers(h, filter{})
-		for _, e := range w.evictions {
-			if m, isListed := listed[e.name]; isListed && m.Status != "evicted" {
-				return fmt.Errorf("%s lists the evicted host %s as %s", h.name, e.name, m.Status)
-			}
+		listed, _ := h.world.listMembers(h, filter{})
+		if m, isListed := listed[e.name]; isListed && m.Status != "evicted" {
+			return nil, fmt.Errorf("%s lists the evicted host %s as %s", h.name, e.name, m.Status)
 		}
 	}
-	return nil
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // noteEvictionWarnings adds the output of `status` to the open evictions, because it may name a value that has ended.

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/secgossip/secgossip/internal/test/sim/kernel"
 )
 
 // This file has the steps and stories for clients with several agents.
@@ -17,16 +15,39 @@ import (
 // anyAgent stands for the agents that the home of a client lists.
 var anyAgent = &host{machine: machine{name: "any agent"}}
 
+// listAgents returns the hosts that may have served a command since a time. A client skips an agent that is off. It
+// may also skip an agent that has another fault or reaches no other host.
+func (w *world) listAgents(at *host, since time.Time) (agents []*host) {
+	if at != anyAgent {
+		return []*host{at}
+	}
+	for _, h := range w.hosts[:3] {
+		if h.hasAlwaysHad(down, since) && !h.endedAt.IsZero() && h.endedAt.Before(since) {
+			continue
+		}
+		agents = append(agents, h)
+		isReached := func(other *host) bool { return other != h && h.excusePath(other, since) == "" }
+		if slices.ContainsFunc(w.members, isReached) {
+			break
+		}
+	}
+	if agents == nil {
+		return w.hosts[:3]
+	}
+	return agents
+}
+
 // deployRandomly deploys a release through one agent, or through the first three hosts in turn.
 func (s *step) deployRandomly(r *release) {
 	c, at := s.pickClient(), s.pickAgent()
 	if s.oneIn(2) {
 		args := []string{"agents", "add"}
 		for _, h := range s.hosts[1:3] {
-			args = append(args, fmt.Sprintf("%s@%s:%d", h.name, h.Addr, kernel.RPCPort))
+			args = append(args, h.rpcAddress())
 		}
-		c.runCommand("", args...) // with a wrong clock this fails, and the client keeps its agents
-		at = anyAgent
+		if c.runCommand("", args...).code == 0 {
+			at = anyAgent
+		}
 	}
 	s.checkSignedOnce(s.deployRelease(c, at, r))
 }
@@ -37,18 +58,15 @@ func (s *step) checkSignedOnce(r *release) {
 		isOther := func(other *releaseRun) bool {
 			return other.host == run.host && other.eventID != run.eventID && r.isStep(other) == r.isStep(run)
 		}
-		if slices.ContainsFunc(r.runs, isOther) {
-			s.failf("events run at most once", "%s ran release %d with two ids: %v", run.host.name, r.number, r.result)
-		}
+		s.expectf("events run at most once", !slices.ContainsFunc(r.runs, isOther),
+			"%s ran release %d with two ids: %v", run.host.name, r.number, r.result)
 	}
 }
 
 // foundWithLaptop creates three hosts with two keepers, and then an administrator's client that must find both keepers.
 func (s *step) foundWithLaptop() *client {
 	s.foundCluster(plainTraits(3, 2))
-	c := &client{machine: s.addMachine("laptop")}
-	c.mustRun(s.members[0].mustRun("", "invite", "client", c.name, "--grant", "admin"), "enroll")
-	return c
+	return s.enrollClient("laptop", "admin")
 }
 
 // switchOff is a way in which a host goes off. It returns the function that brings the host back.
@@ -68,7 +86,7 @@ func (s *step) switchOffByStop(h *host) func() {
 
 func (s *step) switchOffBySilence(h *host) func() {
 	s.sayf("FAULT on %s: no packet reaches or leaves it, not even that of a client", h.name)
-	p := s.beginPeriod(isolated, h)
+	p := s.beginPeriod(isolated|lostAnswers, h)
 	end := s.network.Silence(h.Machine)
 	return func() {
 		end()
@@ -131,12 +149,10 @@ func (s *step) switchOffEachHost() {
 // cutOffFirstAgent separates the first agent from the other hosts, but not from the client.
 func (s *step) cutOffFirstAgent() {
 	c, h := s.foundWithLaptop(), s.members[0]
-	p := s.beginPeriod(isolated, h)
 	s.cutOffDuring(h, func() {
 		time.Sleep(2 * detectionTime)
 		s.wantOnOtherHosts(s.deployRelease(c, anyAgent, s.newRelease(bySet, 0)), h)
 	})
-	p.endPeriod()
 	s.recoverCluster()
 }
 
@@ -151,4 +167,28 @@ func (s *step) loseAgentAtEachMoment() {
 		time.Sleep(detectionTime)
 	}
 	s.recoverCluster()
+}
+
+// loseAnswerToEvent loses the answer of an agent that has accepted an event. The next agent already has that event.
+func (s *step) loseAnswerToEvent() {
+	c, h := s.foundWithLaptop(), s.members[0]
+	s.network.Clients.SetDelay(100*time.Millisecond, 100*time.Millisecond)
+	s.fault.Go(func() {
+		h.awaitNextRun()
+		s.loseAnswers(h, time.Second, c)
+	})
+	r := s.callAgent(c, anyAgent, "event", "--coalesce=false", "work", s.newTask(0).payload)
+	s.checkExitCode("event", r, 0)
+	time.Sleep(slowRun) // a second run would be a violation
+}
+
+// skipAgentWithoutKeeper separates the client's first agent from the keeper, but not from another member.
+func (s *step) skipAgentWithoutKeeper() {
+	s.foundCluster(plainTraits(4, 1))
+	keeper, first := s.members[0], s.members[3]
+	s.beginSplit(first.Addr, s.members[2].Addr)
+	time.Sleep(detectionTime)
+	for _, args := range [][]string{{"set", "unhandled", "1"}, {"invite", "guest"}} {
+		s.admin.mustRun("", append(args, "--rpc-addr", first.rpcAddress()+","+keeper.rpcAddress())...)
+	}
 }

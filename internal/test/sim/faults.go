@@ -34,15 +34,20 @@ func (s *step) pickDuration() time.Duration {
 
 // holdTrouble announces a trouble of a host, or of all hosts if h is nil. It returns when the trouble is over.
 func (s *step) holdTrouble(t trouble, h *host, description string) {
-	d, name := s.pickDuration(), "all hosts"
+	name := "all hosts"
 	if h != nil {
 		name = h.name
 	}
-	s.sayf("FAULT on %s for %v: %s", name, d, description)
-	p := s.beginPeriod(t, h)
-	s.holdFault(d, t&(isolated|fullDisk) != 0 && !h.isKeeper)
+	s.holdPeriod(s.beginPeriod(t, h), t&(isolated|fullDisk) != 0 && !h.isKeeper, name+": "+description)
+}
+
+// holdPeriod ends a period after a random time. If canLast is true, the period may last while weeks pass.
+func (s *step) holdPeriod(p *period, canLast bool, description string) {
+	d := s.pickDuration()
+	s.sayf("FAULT for %v on %s", d, description)
+	s.holdFault(d, canLast)
 	p.endPeriod()
-	s.sayf("over on %s: %s", name, description)
+	s.sayf("over on %s", description)
 }
 
 // keepDownFor starts the agent after d.
@@ -180,11 +185,14 @@ func (s *step) fillDisk() {
 	})
 }
 
+// maxSyncTime limits one sync of a slow disk.
+const maxSyncTime = 2 * time.Second
+
 func (s *step) slowDownDisk() {
 	h := s.pickHost()
 	s.injectFault(h, diskGroup, func() {
 		usual := h.Disk.SyncTime
-		h.Disk.SyncTime = pick(s, 100*time.Millisecond, 2*time.Second)
+		h.Disk.SyncTime = pick(s, 100*time.Millisecond, maxSyncTime)
 		s.holdTrouble(slowDisk, h, "a sync takes up to "+h.Disk.SyncTime.String())
 		h.Disk.SyncTime = usual
 	})

@@ -14,36 +14,38 @@ const maxSkew = 55 * time.Second
 
 // skewClock sets the clock of a host or of the administrator slightly wrong.
 func (s *step) skewClock() {
-	if s.hasOpenEviction() {
-		return
-	}
 	h, offset := s.pickHost(), s.upTo(2*maxSkew)-maxSkew
 	s.injectFault(s.hosts[0], clockGroup, func() {
 		m := pick(s, h.machine, h.machine, s.admin.machine)
-		m.ClockOffset = offset
-		s.holdTrouble(skewedClock, nil, fmt.Sprintf("the clock of %s is wrong by %v", m.name, offset))
-		m.ClockOffset = 0
+		m.setClock(offset)
+		s.holdPeriod(m.beginTrouble(skewedClock), false, fmt.Sprintf("%s: the clock is wrong by %v", m.name, offset))
+		m.setClock(0)
 	})
+}
+
+// setClock changes the offset of a clock. After a jump ahead, the agent replaces its traffic keys, as after a snapshot.
+func (m machine) setClock(offset time.Duration) {
+	if offset > m.ClockOffset {
+		m.beginTrouble(clockJump).endPeriod()
+	}
+	m.ClockOffset = offset
 }
 
 // breakClocks sets the clock of a host very wrong, or all clocks, like a wrong time server.
 func (s *step) breakClocks() {
-	if s.hasOpenEviction() {
-		return
-	}
-	machines := []machine{s.pickHost().machine}
+	h := s.pickHost()
+	machines := []machine{h.machine}
 	if s.oneIn(2) {
-		machines = s.allMachines()
+		h, machines = nil, s.allMachines()
+	}
+	if s.hasOpenEviction() && (h == nil || h.isKeeper) {
+		return // see canEvict
 	}
 	offset := pick(s, -49*time.Hour, -time.Hour, 2*time.Hour, 49*time.Hour, 20*day)
 	s.injectFault(s.hosts[0], clockGroup, func() {
 		defer setClocks(machines, 0)
 		setClocks(machines, offset)
-		name := "all clocks are"
-		if len(machines) == 1 {
-			name = "the clock of " + machines[0].name + " is"
-		}
-		s.holdTrouble(wrongClock, nil, fmt.Sprintf("%s wrong by %v", name, offset))
+		s.holdTrouble(wrongClock, h, fmt.Sprint("the clock is wrong by ", offset))
 	})
 }
 
@@ -96,6 +98,7 @@ func (s *step) passWeeks(visits int) {
 	defer s.beginPeriod(weeksPass, nil).endPeriod()
 	for _, h := range s.hosts {
 		h.backup = nil // its certificates expire
+		h.mayBeExpired = visits > 1 && h.hasTrouble(unreachable|fullDisk)
 	}
 	for range visits {
 		p := s.beginPeriod(paused, nil)
@@ -117,7 +120,7 @@ func (s *step) passWeeks(visits int) {
 
 // timeUntilThaw returns how long to wait before a frozen host may run again.
 func (w *world) timeUntilThaw() time.Duration {
-	isFreeze := func(p *period) bool { return p.trouble == paused && p.host == nil && p.isOpen() }
+	isFreeze := func(p *period) bool { return p.trouble == paused && p.machine == nil && p.isOpen() }
 	if i := slices.IndexFunc(w.periods, isFreeze); i >= 0 {
 		return max(time.Second, time.Until(w.periods[i].from.Add(frozenTime)))
 	}

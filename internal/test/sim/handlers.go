@@ -16,8 +16,11 @@ import (
 // handlers holds the runs of the programs of one host.
 type handlers struct {
 	runs           map[runKey][]*run
-	started        []*run // oldest first
+	started        []*run            // oldest first
+	memberEvents   map[string]string // the latest event about each member in this run of the agent
 	isDeployBroken bool
+	releaseFilter  string // empty if the host has no handler for releases
+	lacksAudit     bool   // only one program handles the event work
 	rng            *step
 }
 
@@ -30,10 +33,12 @@ type runKey struct {
 // run is one start of a program.
 type run struct {
 	runKey
+	value      *value // nil for a task or a release
 	state      string
 	startedAt  time.Time
-	isInStatus bool // `status` has reported its failure
-	ltime      int  // Lamport time of the event
+	endedAt    time.Time // zero until the program has exited
+	isInStatus bool      // `status` has reported its failure
+	ltime      int       // Lamport time of the event
 }
 
 // States of a run. Commands use the same words.
@@ -107,6 +112,10 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 		return 0, nil, err
 	}
 	input := strings.TrimSpace(string(p.Stdin))
+	if path.Base(p.Path) == watchProgram {
+		h.checkMemberEvent(findVariable(p, "SERF_EVENT"), input)
+		return 0, nil, nil
+	}
 	word, _, _ := strings.Cut(input, " ")
 	number, _ := strconv.Atoi(word)                              // the payload's comparison finds a damaged input
 	ltime, _ := strconv.Atoi(findVariable(p, "SERF_USER_LTIME")) // 0 for a query
@@ -119,6 +128,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	answer := fmt.Sprintln(number, h.name)
 	duration, fails := h.rng.upTo(pick(h.rng, 50*time.Millisecond, time.Second)), false
 	if v := h.world.findValue(findVariable(p, "SERF_USER_EVENT")); v != nil {
+		r.value = v
 		h.checkValueRun(v, r)
 		fails = h.isDeployBroken && strings.HasPrefix(r.program, "deploy")
 	} else {
@@ -135,7 +145,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 		return -1, nil, nil
 	case <-time.After(duration):
 	}
-	if r.state = stateDone; fails {
+	if r.state, r.endedAt = stateDone, time.Now(); fails {
 		r.state = stateFailed
 		h.world.logf("       %s fails in %s for %d", h.name, r.program, number)
 		return failureCode, nil, nil

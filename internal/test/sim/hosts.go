@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -14,11 +15,13 @@ import (
 // host is a machine with an agent, and the facts about it.
 type host struct {
 	machine
-	isKeeper bool
-	isPinned bool // another step depends on the host, so no step evicts or restores it before the next recovery
-	eviction *eviction
+	isKeeper     bool
+	isPinned     bool // another step depends on the host, so no step evicts or restores it before the next recovery
+	mayBeExpired bool // it has missed its renewal while weeks passed, and no recovery has followed
+	eviction     *eviction
 
 	agent     *kernel.Process
+	endedAt   time.Time // of the agent; zero while it runs
 	shouldRun bool
 	downtime  *period
 	faults    map[string]bool // the groups of its present faults
@@ -42,6 +45,13 @@ func (s *step) newHost() *host {
 	h.runs, h.rng = make(map[runKey][]*run), s.newStep(-1-s.machineCount)
 	h.tags.proposeVersion(tags{"role": pick(s, roles...), "v": "0"})
 	h.settings.proposeVersion(settings{workFilter: "user:work", hasAnnounce: s.oneIn(2)})
+	h.releaseFilter = bothReleaseFilters
+	if s.traits.hasMixedHandlers && len(s.hosts) > 0 {
+		h.releaseFilter, h.lacksAudit = pick(s, bothReleaseFilters, "user:"+releaseName, ""), s.oneIn(2)
+	}
+	if s.traits.oldProtocol > 0 && s.oneIn(2) {
+		h.Protocol = s.traits.oldProtocol
+	}
 	h.Log, h.RunProgram = h, h.runProgram
 	s.hosts = append(s.hosts, h)
 	s.applyNetworkRules()
@@ -62,13 +72,9 @@ func (s *step) addMember(h *host) {
 func (h *host) Write(text []byte) (int, error) {
 	for line := range strings.Lines(string(text)) {
 		h.world.detailf("     %s| %s", h.name, strings.TrimSpace(line))
-		if strings.Contains(line, "keyring") && !h.hadTrouble(fullDisk, time.Now()) &&
-			!h.hadTrouble(forgetful, h.world.recoveredAt) {
-			h.world.failf("the keyring survives crashes", "%s logs %s", h.name, line)
-		}
-		if strings.Contains(line, "damaged") && !h.hadTrouble(fullDisk, h.createdAt) {
-			h.world.failf("files survive crashes", "%s logs %s", h.name, line)
-		}
+		isFull := h.hadTrouble(fullDisk, time.Now()) || h.hadTrouble(forgetful, h.world.recoveredAt)
+		h.world.expectUnlessf(diskIsFull.onlyIf(isFull), "files survive crashes",
+			!strings.Contains(line, "keyring") && !strings.Contains(line, "damaged"), "%s logs %s", h.name, line)
 	}
 	return len(text), nil
 }
@@ -89,21 +95,23 @@ func (h *host) startAgent() {
 	w.logf("     %s starts", h.name)
 	args := []string{"--home", home, "--rpc-addr", fmt.Sprint("0.0.0.0:", kernel.RPCPort), "agent"}
 	p := h.Start(func() int { return w.command(args, strings.NewReader(""), h, h) })
-	h.agent = p
+	h.agent, h.endedAt, h.memberEvents = p, time.Time{}, make(map[string]string)
 	h.downtime.endPeriod()
 	h.settings.confirmVersion(h.settings.latest())
-	go h.superviseAgent(p, time.Now())
+	go h.superviseAgent(p)
 }
 
-func (h *host) superviseAgent(p *kernel.Process, startedAt time.Time) {
+func (h *host) superviseAgent(p *kernel.Process) {
 	<-p.Done
 	if h.agent != p {
 		return
 	}
-	isExpected := h.downtime.isOpen() || h.eviction != nil || h.hadTrouble(fullDisk|wrongClock, startedAt)
-	if h.noteEnd(); !isExpected {
-		h.world.failf("agents keep running", "the agent of %s has ended with exit code %d", h.name, p.Code)
-	}
+	h.endedAt = time.Now()
+	e := cmp.Or(hostEvicted.onlyIf(h.eviction != nil), h.excuseDisk(h.endedAt),
+		clockIsWrong.onlyIf(h.hadTrouble(wrongClock, h.endedAt.Add(-startTime))))
+	h.world.expectUnlessf(e, "agents keep running", h.downtime.isOpen(),
+		"the agent of %s has ended with exit code %d", h.name, p.Code)
+	h.noteEnd()
 	time.Sleep(restartPause)
 	for h.hasTrouble(paused) {
 		time.Sleep(h.world.timeUntilThaw())
@@ -118,7 +126,7 @@ func (h *host) noteEnd() {
 	if !h.downtime.isOpen() {
 		h.downtime = h.world.beginPeriod(down, h)
 	}
-	if h.hadTrouble(fullDisk, time.Now()) {
+	if h.hadTrouble(fullDisk, time.Now().Add(writeRetryTime-saveTime)) {
 		h.noteTrouble(forgetful)
 	}
 }
@@ -150,8 +158,9 @@ func (h *host) stopAgent(signal os.Signal) {
 	h.agent.Signal(signal)
 	begun := time.Now()
 	timer := time.AfterFunc(stopTime, h.agent.Kill)
-	if <-h.agent.Done; !timer.Stop() && !h.hadTrouble(slowDisk|weeksPass, begun) {
-		h.world.failf("agents stop", "the agent of %s still runs %v after %v", h.name, stopTime, signal)
-	}
+	<-h.agent.Done
+	e := cmp.Or(diskIsSlow.onlyIf(h.hadTrouble(slowDisk, begun)), agentIsOff.onlyIf(h.hadTrouble(paused, begun)))
+	h.world.expectUnlessf(e, "agents stop", timer.Stop(),
+		"the agent of %s still runs %v after %v", h.name, stopTime, signal)
 	h.noteEnd()
 }

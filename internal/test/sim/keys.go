@@ -3,19 +3,20 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 )
 
 func (s *step) rotateKeys() {
-	s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate", "--timeout=30s")
+	s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate")
 }
 
 // killInRotation kills the rotating keeper, another member or all members at a random point of a rotation.
 func (s *step) killInRotation() {
 	keeper := pick(s, s.keepers()...)
-	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate", "--timeout=30s") })
+	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate") })
 	time.Sleep(s.upTo(10*s.traits.roundTrip + 100*time.Millisecond))
 	s.endAgents(pick(s, []*host{keeper}, []*host{keeper}, []*host{s.pickHost()}, s.members), pick(s, killing, powerCut))
 }
@@ -37,15 +38,26 @@ func (h *host) listEpochs() (held []epoch, primary epoch) {
 	return report.Epochs, primary
 }
 
-// verifySamePrimary returns an error unless all members use one epoch.
-func (w *world) verifySamePrimary() error {
-	_, want := w.members[0].listEpochs()
-	for _, h := range w.members[1:] {
-		if held, primary := h.listEpochs(); primary != want {
-			return fmt.Errorf("%s holds %v, and %s uses %v", h.name, held, w.members[0].name, want)
-		}
+// checkKeysAfterEviction checks, when `evict` has returned, that the evicted host lacks the new epoch. After exit code
+// 0, each host that has confirmed must already use such an epoch.
+func (w *world) checkKeysAfterEviction(e *eviction, report evictReport, r result) {
+	const check = "evictions replace the key at once"
+	var exposed []epoch
+	if h := w.findHost(e.name); h != nil && !h.hasTrouble(down|paused) {
+		exposed, _ = h.listEpochs()
 	}
-	return nil
+	isSafe := func(used epoch) bool {
+		return used.Number >= max(report.Epoch, w.lastEpoch+1) &&
+			!slices.ContainsFunc(exposed, func(held epoch) bool { return held.Fingerprint == used.Fingerprint })
+	}
+	for _, name := range report.Confirmed {
+		h, used := w.findHost(name), epoch{Number: report.Epoch, Fingerprint: report.Fingerprint}
+		if r.code == 0 && !h.hasTrouble(down|paused) {
+			_, used = h.listEpochs()
+		}
+		excuse := cmp.Or(h.excuseAgent(r.begunAt), stateIsLost.onlyIf(h.hadTrouble(lostState, w.recoveredAt)))
+		w.expectUnlessf(excuse, check, isSafe(used), "%s uses %v, and %s holds %v: %v", name, used, e.name, exposed, r)
+	}
 }
 
 // verifyEpoch returns an error unless the hosts use one epoch, which covers their revocations and which no evicted host
@@ -57,7 +69,7 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 		if h == hosts[0] {
 			want = primary
 		}
-		if w.hadTrouble(wrongClock, w.recoveredAt) { // a keeper resumes a rotation only after the date of its epoch
+		if w.hadKeeperTrouble(wrongClock, w.recoveredAt) { // a keeper resumes a rotation only after its date
 			held = slices.DeleteFunc(held, func(e epoch) bool { return e.Number > primary.Number })
 		}
 		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {

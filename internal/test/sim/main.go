@@ -49,6 +49,8 @@ type report struct {
 	Steps, Commands int
 	LastStep        int
 	Violations      []violation
+	Tally           tally
+	Blocks          []int // the code that the run has reached; see kernel.MarkBlock
 	processorTime   time.Duration
 }
 
@@ -65,7 +67,8 @@ func Main(command Command) int {
 	profile := flag.String("cpuprofile", "", "with -seed: write a profile to this `file`")
 	seeds := flag.String("seeds", "", "search these seeds, as in 1-100 (default: the fixed suite)")
 	fresh := flag.Int("new", 0, "search this `number` of new seeds")
-	hasAll := flag.Bool("all", false, "run all stories, and all seeds that have ever failed")
+	hasAll := flag.Bool("all", false, "add the slow stories to the fixed suite")
+	isChoosing := flag.Bool("choose", false, "with -seeds: print the seeds that add most code to the stories")
 	var s search
 	flag.BoolVar(&s.isReplaying, "replay", false, "run each seed twice, and compare the hashes")
 	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU(), "run this `number` of seeds at a time")
@@ -77,6 +80,8 @@ func Main(command Command) int {
 	numbers, err := parseNumbers(*seeds)
 	switch err = errors.Join(err, one.checkFlags()); {
 	case err != nil:
+	case *isChoosing:
+		err = s.chooseSeeds(numbers)
 	case one.seed == 0:
 		err = s.runScenarios(listScenarios(one, numbers, *hasAll))
 	case *isShrinking:
@@ -92,9 +97,9 @@ func Main(command Command) int {
 }
 
 func (s scenario) checkFlags() error {
-	if s.story != "" && stories[s.story] == nil {
+	if s.story != "" && listStories()[s.story] == nil {
 		return fmt.Errorf("there is no story %q; the stories are %s", s.story,
-			strings.Join(slices.Sorted(maps.Keys(stories)), ", "))
+			strings.Join(slices.Sorted(maps.Keys(listStories())), ", "))
 	}
 	for name := range strings.SplitSeq(s.without, ",") {
 		if name != "" && findKind(name) == nil {

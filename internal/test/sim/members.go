@@ -3,35 +3,30 @@
 package sim
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 )
 
-// mustKnow reports whether an agent must have had another host in its member list since a time.
-func (h *host) mustKnow(other *host, since time.Time) bool {
-	if h == other {
-		return true
-	}
-	if h.joinedAt.IsZero() || h.joinedAt.After(since) || other.knownAt.IsZero() || other.knownAt.After(since) {
-		return false
-	}
-	if time.Since(other.knownAt) > 29*day { // members forget a host after 30 days
-		return false
-	}
-	// A new host refuses the certificates from an evicted keeper, until their holders have renewed them.
-	if slices.ContainsFunc(h.world.hosts, func(k *host) bool {
-		return k.isKeeper && k.eviction != nil && k.eviction.isOpen() && k.eviction.begunAt.Before(h.joinedAt)
-	}) {
-		return false
+// excuseOmission returns the reason why an agent need not have had another host in its member list since a time.
+func (h *host) excuseOmission(other *host, since time.Time) excuse {
+	if h == other || h.excusePath(other, since) == "" {
+		return ""
 	}
 	learnedAt := slices.MaxFunc([]time.Time{h.joinedAt, other.knownAt}, time.Time.Compare)
 	hasEndedEarly := slices.ContainsFunc(h.world.periods, func(p *period) bool {
-		return p.host == h && p.trouble == down && !p.from.Before(learnedAt) && p.from.Sub(learnedAt) < saveTime
+		return p.isOn(h.machine) && p.trouble == down && !p.from.Before(learnedAt) && p.from.Sub(learnedAt) < saveTime
 	})
-	return !hasEndedEarly && !h.hadTrouble(lostState, learnedAt) && !h.world.hadTrouble(wrongClock, learnedAt)
+	return cmp.Or(
+		hostEvicted.onlyIf(h.eviction != nil),
+		h.excuseOutsider(since),
+		notJoinedYet.onlyIf(other.knownAt.IsZero() || learnedAt.After(since)),
+		hostForgotten.onlyIf(time.Since(other.knownAt) > 29*day),
+		stateIsLost.onlyIf(hasEndedEarly || h.hadTrouble(lostState, learnedAt)),
+		clockIsWrong.onlyIf(h.hadTrouble(wrongClock, learnedAt) || other.hadTrouble(wrongClock, learnedAt)),
+	)
 }
 
 // checkTargets checks that a command names each host that its filter selects, and no other host.
@@ -41,21 +36,26 @@ func (w *world) checkTargets(command string, at *host, f filter, r result, names
 		always, _ := f.matchHost(h, h.knownAt)
 		_, ever := f.matchHost(h, time.Time{})
 		switch isNamed := slices.Contains(named, h.name); {
-		case !isNamed && always && at.isMember() && at.mustKnow(h, r.begunAt):
-			w.failf(command+" names each selected host", "%q at %s omits %s: %v", f.flags(), at.name, h.name, r)
-		case isNamed && !ever && !at.mayLackTags(h, r.begunAt):
-			w.failf(command+" names only selected hosts", "%q at %s names %s: %v", f.flags(), at.name, h.name, r)
+		case always:
+			w.expectUnlessf(at.excuseOmission(h, r.begunAt), "commands name each selected host", isNamed,
+				"%s %q at %s omits %s: %v", command, f.flags(), at.name, h.name, r)
+		case !ever:
+			w.expectUnlessf(at.excuseTags(h, r.begunAt), "commands name only selected hosts", !isNamed,
+				"%s %q at %s names %s: %v", command, f.flags(), at.name, h.name, r)
 		}
 	}
 }
 
-// mayLackTags reports whether an agent may have only the record of another host, or only the part of its tags that fits
-// into an alive message. A command may then name that host as missing, whatever its tags are.
-func (h *host) mayLackTags(other *host, since time.Time) bool {
+// excuseTags returns the reason why an agent may have only the record of another host, or only the part of its tags
+// that fits into an alive message. A command may then name that host as missing, whatever its tags are.
+func (h *host) excuseTags(other *host, since time.Time) excuse {
 	const maxTagsInMessage = 32
 	isLarge := func(t tags) bool { return len(t) > maxTagsInMessage }
-	return !h.mustKnow(other, since) || h.knownAt.IsZero() ||
-		slices.ContainsFunc(other.tags.valuesSince(h.world.recoveredAt), isLarge)
+	if h.excusePath(other, since) == "" {
+		return ""
+	}
+	return cmp.Or(h.excuseOmission(other, since), notJoinedYet.onlyIf(h.knownAt.IsZero()),
+		tagsAreLarge.onlyIf(slices.ContainsFunc(other.tags.valuesSince(h.world.recoveredAt), isLarge)))
 }
 
 // checkReachable checks that a command claims answers only from hosts that its agent could reach.
@@ -64,9 +64,8 @@ func (w *world) checkReachable(command string, at *host, r result, names []strin
 	for _, name := range names {
 		h := w.findHost(name)
 		isCutOff := h != nil && h != at && (h.hasAlwaysHad(isolated, since) || at.hasAlwaysHad(isolated, since))
-		if h == nil || isCutOff || h.hasAlwaysHad(down, since.Add(-stopTime)) {
-			w.failf(command+" has only real answers", "%s was out of reach of %s: %v", name, at.name, r)
-		}
+		w.expectf("answers are real", h != nil && !isCutOff && !h.hasAlwaysHad(down, since.Add(-stopTime)),
+			"%s: %s was out of reach of %s: %v", command, name, at.name, r)
 	}
 }
 
@@ -79,7 +78,8 @@ type member struct {
 func (s *step) listRandomMembers() {
 	at, f := s.pickAgent(), pick(s, filter{}, filter{role: pick(s, roles...)})
 	s.sayf("admin at %s: members %s", at.name, f.flags())
-	s.listMembers(at, f)
+	_, r := s.listMembers(at, f)
+	s.checkCommand(s.admin, at, "members", r)
 }
 
 // listMembers runs `members`, checks the list and returns it by name.
@@ -97,9 +97,9 @@ func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 			w.failf("members", "%s lists %s, which has never existed", at.name, m.Name)
 		case h.eviction == nil && at.isMember():
 			w.checkMember(at, h, m, r)
-		case h.eviction.isConfirmedBy(at, r.begunAt) && m.Status != "evicted":
-			w.failf("evictions last", "%s has confirmed the eviction of %s, and lists it as %s",
-				at.name, h.name, m.Status)
+		case h.eviction.isConfirmedBy(at, r.begunAt):
+			w.expectf("evictions last", m.Status == "evicted",
+				"%s has confirmed the eviction of %s, and lists it as %s", at.name, h.name, m.Status)
 		}
 	}
 	if f.role == "" || !at.knownAt.IsZero() { // a list by tags cannot include a host with unknown tags
@@ -108,19 +108,24 @@ func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 	return listed, r
 }
 
-// checkMember checks the entry of a host that is not evicted. The entry may be old, but not older than the latest
-// recovery.
+// checkMember checks the entry of a host that is not evicted. After a fault of either host or their path, the entry may
+// be as old as the latest recovery.
 func (w *world) checkMember(at, h *host, m member, r result) {
 	mayHaveLeft := h.hadTrouble(down, h.knownAt) || w.hadTrouble(lostState, h.knownAt)
-	if m.Status == "evicted" || (m.Status == "left" || m.Status == "leaving") && !mayHaveLeft {
-		w.failf("honest hosts stay members", "%s lists %s as %s", at.name, h.name, m.Status)
+	w.expectf("honest hosts stay members",
+		m.Status != "evicted" && (m.Status != "left" && m.Status != "leaving" || mayHaveLeft),
+		"%s lists %s as %s", at.name, h.name, m.Status)
+	e, since := at.excusePath(h, r.begunAt), h.knownAt
+	w.expectUnlessf(e, "healthy hosts are listed as live", m.Status == "alive" || m.Status == "suspect",
+		"%s lists %s as %s", at.name, h.name, m.Status)
+	if e == "" {
+		since = r.begunAt.Add(-w.healingTime())
 	}
 	// If a host has many tags, the shortest arrive first, so only two tags are certain.
 	isListed := func(t tags) bool { return t["v"] == m.Tags["v"] && t["role"] == m.Tags["role"] }
-	if since := h.knownAt; !at.mayLackTags(h, r.begunAt) && !slices.ContainsFunc(h.tags.valuesSince(since), isListed) {
-		w.failf("tags", "%s lists %s with the tags %v, want one of %v",
-			at.name, h.name, m.Tags, h.tags.valuesSince(since))
-	}
+	want := h.tags.valuesSince(since)
+	w.expectUnlessf(at.excuseTags(h, r.begunAt), "tags are true", slices.ContainsFunc(want, isListed),
+		"%s lists %s with the tags %v, want one of %v", at.name, h.name, m.Tags, want)
 }
 
 // canReach reports whether the agents of both hosts run and can exchange packets.
@@ -131,41 +136,40 @@ func (h *host) canReach(other *host) bool {
 	return !h.hasTrouble(unreachable) && !other.hasTrouble(unreachable)
 }
 
-var errOldTags = errors.New("old tags")
-
-// verifyMembers returns an error unless the agent lists exactly the reachable members as alive, with their tags.
-func (w *world) verifyMembers(at *host) (map[string]member, error) {
+// verifyMembers returns an error unless the agent lists exactly the reachable hosts as alive, with their tags.
+func (w *world) verifyMembers(at *host, hosts []*host) (map[string]member, error) {
 	listed, r := w.listMembers(at, filter{})
 	if listed == nil {
 		return nil, fmt.Errorf("members at %s ended with %v", at.name, r)
 	}
-	for _, h := range w.members {
+	for _, h := range hosts {
 		m := listed[h.name]
 		if isAlive := m.Status == "alive"; isAlive != at.canReach(h) {
 			return nil, fmt.Errorf("%s lists %s as %q; reachable: %t", at.name, h.name, m.Status, at.canReach(h))
 		}
 		isListed := func(t tags) bool { return maps.Equal(t, m.Tags) }
 		if want := h.tags.valuesSince(time.Now()); at.canReach(h) && !slices.ContainsFunc(want, isListed) {
-			return nil, fmt.Errorf("%s lists %s with the %w %v, want one of %v",
-				at.name, h.name, errOldTags, m.Tags, want)
+			return nil, fmt.Errorf("%s lists %s with the tags %v, want one of %v", at.name, h.name, m.Tags, want)
 		}
 	}
 	return listed, nil
 }
 
-// verifyAllMembers returns an error unless all members list all members as alive, with the same tags.
-func (w *world) verifyAllMembers() error {
+func (w *world) verifyAllMembers() error { return w.verifySameMembers(w.members) }
+
+// verifySameMembers returns an error unless the hosts list each other as alive, with the same tags.
+func (w *world) verifySameMembers(hosts []*host) error {
 	var first map[string]member
-	for _, at := range w.members {
-		listed, err := w.verifyMembers(at)
+	for _, at := range hosts {
+		listed, err := w.verifyMembers(at, hosts)
 		if err != nil {
 			return err
 		}
 		if first == nil {
 			first = listed
 		}
-		for _, h := range w.hosts {
-			if m := listed[h.name]; h.isMember() && !maps.Equal(m.Tags, first[h.name].Tags) {
+		for _, h := range hosts {
+			if m := listed[h.name]; !maps.Equal(m.Tags, first[h.name].Tags) {
 				return fmt.Errorf("%s lists %s with the tags %v, want %v", at.name, h.name, m.Tags, first[h.name].Tags)
 			}
 		}

@@ -3,16 +3,19 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 )
 
-// Further states of an event on a host, in the words of `event --wait=done`.
+// Further states of an event or a value on a host, in the words of the commands.
 const (
 	stateRestarted = "restarted"
 	stateNotRun    = "not run"
 	stateNoHandler = "no handler"
+	stateOff       = "off"
+	stateNoAnswer  = "no answer"
 )
 
 // hostOutcome is an entry in the output of `handlers outcome`.
@@ -43,9 +46,30 @@ type finalState struct {
 	at    time.Time
 }
 
+func (e *event) programsOn(h *host) []string {
+	if e.name == "work" && !h.lacksAudit {
+		return []string{"work", "audit"}
+	}
+	return []string{e.name}
+}
+
+// hasEndedOn reports whether all handlers of the event on a host had exited at a time.
+func (e *event) hasEndedOn(h *host, at time.Time) bool {
+	return !slices.ContainsFunc(e.programsOn(h), func(program string) bool {
+		runs := h.runs[runKey{program, e.number}]
+		return len(runs) == 0 || runs[0].endedAt.IsZero() || runs[0].endedAt.After(at)
+	})
+}
+
+// excuseRecord returns the reason why a host may have lost its record of the event.
+func (e *event) excuseRecord(h *host) excuse {
+	return cmp.Or(stateIsLost.onlyIf(h.hadTrouble(lostState, e.firedAt)),
+		clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)), eventExpired.onlyIf(h.hadTrouble(weeksPass, e.firedAt)))
+}
+
 // statesOn returns the state of each handler of the event on a host.
 func (e *event) statesOn(h *host) (states []string) {
-	for _, program := range (settings{}).programsFor(e.name) {
+	for _, program := range e.programsOn(h) {
 		states = append(states, h.stateOf(runKey{program, e.number}))
 	}
 	return states
@@ -56,29 +80,30 @@ func (e *event) hasBegunOn(h *host) bool { return slices.Max(e.statesOn(h)) != "
 // checkResult checks the reported state of an event on a host. If hasHandler is true, "no handler" is a false report.
 func (w *world) checkResult(command string, e *event, h *host, state string, hasHandler bool, r result) {
 	facts := e.statesOn(h)
-	canForget := h.hadTrouble(lostState|wrongClock|weeksPass, e.firedAt) || w.hadTrouble(wrongClock, e.firedAt)
-	isExcused := canForget || h.hadTrouble(down|fullDisk, e.firedAt) || e.client.eviction != nil
+	excuse := e.excuseRecord(h)
+	wasDisturbed := h.hadTrouble(down|fullDisk, e.firedAt) || e.client.eviction != nil
 	isTrue := true // the other states claim no result
 	switch state {
 	case stateDone:
-		isTrue = !slices.ContainsFunc(facts, func(fact string) bool { return fact != stateDone }) || canForget
+		isTrue = !slices.ContainsFunc(facts, func(fact string) bool { return fact != stateDone })
 	case stateFailed:
-		isTrue = slices.Contains(facts, stateFailed) || isExcused
+		isTrue = slices.Contains(facts, stateFailed) || wasDisturbed
 	case stateRestarted:
-		isTrue = isExcused
+		isTrue = wasDisturbed
 	case stateNotRun:
-		isTrue = slices.Contains(facts, "") && (isExcused || !e.isFor(h) || e.name == "ship") || canForget
+		isTrue = slices.Contains(facts, "") && (wasDisturbed || !e.isFor(h) || e.name == "ship")
 	case stateNoHandler:
-		isTrue = !hasHandler || canForget
+		isTrue = !hasHandler || w.isKnownFailure("outcome-after-restore", excuse == stateIsLost)
+		if excuse == stateIsLost { // an unknown result must not count as "no runs"
+			excuse = ""
+		}
 	}
-	before := e.results[h]
-	switch {
-	case !isTrue:
-		w.failf(fmt.Sprintf("%q is true",
-			state), "%s reports that for %d on %s, and the runs are %q", command, e.number, h.name, facts)
-	case before.state != "" && before.at.Before(r.begunAt) && before.state != state && !canForget && e.name != "again":
-		w.failf("results last", "%s reports %q for %d on %s, after %q", command, state, e.number, h.name, before.state)
-	case state == stateDone || state == stateFailed:
+	w.expectUnlessf(excuse, "results are true", isTrue,
+		"%s reports %q for %d on %s, and the runs are %q", command, state, e.number, h.name, facts)
+	if before := e.results[h]; before.state != "" && before.at.Before(r.begunAt) && e.name != "again" {
+		w.expectUnlessf(e.excuseRecord(h), "results last", before.state == state,
+			"%s reports %q for %d on %s, after %q", command, state, e.number, h.name, before.state)
+	} else if state == stateDone || state == stateFailed {
 		e.results[h] = finalState{state, time.Now()}
 	}
 }
@@ -94,19 +119,19 @@ func (s *step) askRandomOutcome() {
 }
 
 // askOutcome runs `handlers outcome`, checks the report, and returns the state of each host that has answered.
-func (w *world) askOutcome(at *host, e *event) map[*host]string {
+func (s *step) askOutcome(at *host, e *event) map[*host]string {
 	if e.id == "" {
 		return nil
 	}
-	handling := w.membersWhere(func(h *host) bool {
+	handling := s.membersWhere(func(h *host) bool {
 		return e.hasBegunOn(h) || slices.Contains(e.confirmed, h.name) && e.isFor(h) && !h.hadTrouble(down, e.firedAt)
 	})
 	var report struct {
 		Hosts   []hostOutcome
 		Missing []string
 	}
-	r := w.askAgent(at, "handlers", "outcome", e.id)
-	if !r.decodeJSON(&report) {
+	r := s.askAgent(at, "handlers", "outcome", e.id)
+	if s.checkCommand(s.admin, at, "handlers outcome", r); !r.decodeJSON(&report) {
 		return nil
 	}
 	states := make(map[*host]string)
@@ -115,33 +140,37 @@ func (w *world) askOutcome(at *host, e *event) map[*host]string {
 	for _, o := range report.Hosts {
 		names = append(names, o.Node)
 		waiting, failures = waiting+o.Waiting, failures+o.Failures+o.Dropped+o.Removed+o.Missed
-		if h := w.findHost(o.Node); h != nil && h.isMember() {
+		if h := s.findHost(o.Node); h != nil && h.isMember() {
 			states[h] = o.state()
-			w.checkResult("handlers outcome", e, h, o.state(), slices.Contains(handling, h), r)
-		}
-		if o.Runs > len(e.statesOn(at)) && e.name != "again" && !w.hadTrouble(wrongClock, e.firedAt) {
-			w.failf("outcomes count each run once", "handlers outcome for %d: %v", e.number, r)
+			s.checkResult("handlers outcome", e, h, o.state(), slices.Contains(handling, h), r)
+			s.expectUnlessf(clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)), "outcomes count each run once",
+				o.Runs <= len(e.programsOn(h)) || e.name == "again", "handlers outcome for %d: %v", e.number, r)
 		}
 	}
-	w.checkTargets("handlers outcome", at, filter{}, r, names, report.Missing)
-	w.checkReachable("handlers outcome", at, r, names)
+	s.checkTargets("handlers outcome", at, filter{}, r, names, report.Missing)
+	s.checkReachable("handlers outcome", at, r, names)
+	s.checkAnswers("handlers outcome", at, filter{}, r, report.Missing)
 	want := silentIf(waiting + len(report.Missing))
 	if failures > 0 {
 		want = exitFailed
 	}
-	w.checkExitCode("handlers outcome", r, want)
+	s.checkExitCode("handlers outcome", r, want)
 	return states
 }
 
-// isDueOn reports whether a host must run the event.
-func (e *event) isDueOn(h *host) bool {
-	w := h.world
+// excuseRun returns the reason why a selected host need not run the event.
+func (e *event) excuseRun(h *host) excuse {
 	isOriginLost := e.origin.eviction != nil || e.origin.hadTrouble(wiped, e.firedAt)
 	isCoalesced := e.name == "ship" && slices.ContainsFunc(h.started, func(r *run) bool {
-		return r.program == "ship" && r.startedAt.After(e.firedAt.Add(-2*maxSkew))
+		return r.program == "ship" && r.input != e.number && r.startedAt.After(e.firedAt.Add(-2*maxSkew))
 	})
-	return e.id != "" && e.isFor(h) && e.client.eviction == nil && !isCoalesced &&
-		(!isOriginLost || slices.Contains(e.confirmed, h.name)) && !w.hadTrouble(wrongClock|weeksPass, e.firedAt)
+	return cmp.Or(
+		clientEvicted.onlyIf(e.client.eviction != nil),
+		eventReplaced.onlyIf(isCoalesced),
+		originIsLost.onlyIf(isOriginLost && !slices.Contains(e.confirmed, h.name)),
+		clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)),
+		eventExpired.onlyIf(h.hadTrouble(weeksPass, e.firedAt)),
+	)
 }
 
 // verifyEvents returns an error until each reachable host has run each accepted event. A crash may prevent or interrupt
@@ -151,13 +180,14 @@ func (w *world) verifyEvents() error {
 		for _, h := range w.members {
 			facts := e.statesOn(h)
 			isOpen := slices.Contains(facts, "") || slices.Contains(facts, stateRunning)
-			if !isOpen || !e.isDueOn(h) || !h.canReach(e.origin) && e.origin.isMember() || h.hasTrouble(down|fullDisk) {
+			if !isOpen || e.id == "" || !e.isFor(h) || e.excuseRun(h) != "" ||
+				!h.canReach(e.origin) && e.origin.isMember() || h.hasTrouble(down|fullDisk) {
 				continue
 			}
 			state := "nothing"
 			mustRepeat := e.name == "again" && len(h.runs[runKey{e.name, e.number}]) < 2 // a run is repeated once
 			if !mustRepeat && h.hadTrouble(down, e.firedAt) {
-				state = w.askOutcome(h, e)[h]
+				state = w.newStep(0).askOutcome(h, e)[h]
 			}
 			isReported := state == stateFailed || state == stateRestarted || state == stateNotRun
 			if !isReported && !(h.hadTrouble(forgetful, e.firedAt) && !slices.Contains(facts, "")) {
@@ -172,9 +202,16 @@ func (w *world) verifyEvents() error {
 // checkPastEvents checks the outcomes of the events of a round, and forgets these events.
 func (s *step) checkPastEvents() {
 	for _, e := range s.events {
-		if ran := s.membersWhere(e.hasBegunOn); e.isRefused && len(ran) > 0 {
-			s.failf("refused events do not run", "%d was reported as not sent, and has run on %s",
-				e.number, ran[0].name)
+		if e.isRefused {
+			s.expectf("refused events do not run", !slices.ContainsFunc(s.members, e.hasBegunOn),
+				"%d was reported as not sent, and has run", e.number)
+		}
+		for _, h := range s.hosts {
+			if h.eviction.isConfirmedByAll(e.firedAt) && e.origin != h { // a client may not know of the eviction
+				s.expectf("evicted hosts get no events", !e.hasBegunOn(h), "%s has run %d", h.name, e.number)
+			} else if h.isMember() && e.id != "" && e.isFor(h) {
+				s.countCase(e.excuseRun(h), "accepted events run", e.hasBegunOn(h)) // verifyEvents has checked the case
+			}
 		}
 		if s.hadTrouble(down, e.firedAt) && (e.failingHost != nil || s.oneIn(4)) &&
 			time.Since(e.firedAt) < time.Hour/2 {

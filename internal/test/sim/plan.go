@@ -65,6 +65,8 @@ func listKinds() []kind {
 		{"one-way", fault, 2, (*step).blockOneWay},
 		{"no-udp", fault, 2, (*step).blockUDP},
 		{"loss", fault, 2, (*step).losePackets},
+		{"slow-clients", fault, 3, (*step).delayClients},
+		{"lost-answers", fault, 2, (*step).loseRandomAnswers},
 		{"skewed-clock", fault, 2, (*step).skewClock},
 		{"wrong-clock", fault, 1, (*step).breakClocks},
 
@@ -104,6 +106,29 @@ func (w *world) takeRandomSteps(only scenario) {
 		}
 		operator.recoverCluster()
 	}
+	w.lastStep++
+	if only.steps == "" || slices.Contains(wanted, w.lastStep) {
+		operator.takeLastRound(g.IntN(12))
+	}
+}
+
+// takeLastRound adds a single outage or one of the worst days to some runs.
+func (s *step) takeLastRound(lot int) {
+	switch {
+	case lot < 3:
+		s.sufferOutage()
+	case len(s.members) < 3:
+		return
+	case lot == 3:
+		s.loseFirstKeeper()
+	case lot == 4:
+		s.signTrustList()
+	case lot == 5:
+		s.replaceRootKey()
+	default:
+		return
+	}
+	s.recoverCluster()
 }
 
 func (s *step) beginStep(k kind) {
@@ -155,7 +180,7 @@ func (w *world) advancePlan(d time.Duration) {
 	}
 }
 
-// endFaults ends all faults, and waits for all steps.
+// endFaults ends all faults, and waits until all members run. Commands of users may still run then.
 func (w *world) endFaults() {
 	w.isRepairing = true
 	for _, t := range w.tasks {
@@ -163,6 +188,9 @@ func (w *world) endFaults() {
 	}
 	w.releaseHolds(func(*hold) bool { return true })
 	w.fault.Wait()
-	w.users.Wait()
+	isDown := func(h *host) bool { return h.hasTrouble(down) }
+	for end := time.Now().Add(restartPause); slices.ContainsFunc(w.members, isDown) && time.Now().Before(end); {
+		time.Sleep(100 * time.Millisecond)
+	}
 	w.isRepairing = false
 }

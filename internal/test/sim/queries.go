@@ -34,21 +34,22 @@ func (s *step) askRandomQuery() {
 		h := s.findHost(name)
 		_, isSelected := f.matchHost(h, r.begunAt)
 		fact := h.stateOf(runKey{"ask", t.number})
-		if report.Responses[name] != t.answerOf(h) || fact != stateDone || !isSelected {
-			s.failf("answers are true", "the run on %s is %q, and the filter is %q: %v", name, fact, f.flags(), r)
-		}
+		s.expectf("answers are true", report.Responses[name] == t.answerOf(h) && fact == stateDone && isSelected,
+			"the run on %s is %q, and the filter is %q: %v", name, fact, f.flags(), r)
 	}
 	for _, u := range report.Unanswered {
 		answered = append(answered, u.Node)
-		if u.Detail == fmt.Sprint("exit code ", failureCode) && s.findHost(u.Node) != t.failingHost {
-			s.failf("answers are true", "the handler of %s has not failed: %v", u.Node, r)
+		if u.Detail == fmt.Sprint("exit code ", failureCode) {
+			s.expectf("answers are true", s.findHost(u.Node) == t.failingHost, "%s has not failed: %v", u.Node, r)
 		}
 	}
 	s.checkTargets("query", at, f, r, answered, report.Missing)
+	s.checkAnswers("query", at, f, r, slices.DeleteFunc(slices.Clone(report.Missing),
+		func(name string) bool { return slices.Contains(report.Acks, name) }))
 	if len(answered)+len(report.Missing) > 0 {
 		s.checkExitCode("query", r, silentIf(len(report.Missing)+len(report.Unanswered)))
-	} else if r.code == 0 {
-		s.failf("success needs a selected host", "query %q: %v", f.flags(), r)
+	} else {
+		s.expectf("success needs a selected host", r.code != 0, "query %q: %v", f.flags(), r)
 	}
 }
 

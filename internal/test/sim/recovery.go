@@ -3,153 +3,106 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 )
 
 const (
-	// reunionTime is the time after the last fault within which members list each other as alive and use one epoch.
-	// It applies in a good network, unless a clock was wrong, weeks have passed or a host is starved.
-	reunionTime = 10 * time.Second
-	// joinPause is the longest time between two attempts of a new host to join, with the default retry-interval.
-	joinPause = 19 * time.Second
-	// starvedTime is how long a host counts as short of processor time after a pause. It then rejoins only every 20 s.
-	starvedTime = time.Minute
 	// valueTime is the time after the last fault within which each host completes each value, or `status` names it.
 	valueTime = 30 * time.Second
 	// recoveryTime is the time after the last fault within which all promises hold.
 	recoveryTime = 90 * time.Second
 	// takeoverTime is how long a keeper waits for another keeper to do due work, plus the interval of its checks.
 	takeoverTime = 65 * time.Second
-	// patience limits how long a run continues after a promise was late.
-	patience = 3 * time.Minute
 )
 
-// awaitPromise waits until verify returns nil. If that takes longer than limit, await records a violation.
-func (w *world) awaitPromise(check string, limit time.Duration, verify func() error) {
-	begun := time.Now()
-	for pause := time.Second; ; pause = min(2*pause, 8*time.Second) {
-		isLate := time.Since(begun) >= limit
-		err := verify()
-		switch {
-		case err == nil:
-			return
-		case time.Since(begun) > max(limit, patience):
-			w.failf(check, "%v", err)
-			w.abortf("recovery", "%s, even after %v: %v", check, max(limit, patience), err)
-		case isLate:
-			w.failf(check, "after %v: %v", limit, err)
-			pause = 30 * time.Second
-			time.Sleep(pause)
-		default:
-			w.detailf("     waiting: %v", err)
-			time.Sleep(min(pause, limit-time.Since(begun)))
-		}
-	}
-}
-
-// recoverCluster ends all faults, and checks that the cluster keeps its promises again by itself.
+// recoverCluster ends all faults, and checks that the cluster keeps its promises again by itself. All limits count from
+// the end of the last fault. Only the changes of a command that ends near the deadline get the healing time.
 func (s *step) recoverCluster() {
-	s.logf("all faults end")
 	s.endFaults()
-	s.logf("all steps have ended")
-	s.awaitTemporaryHosts()
+	s.logf("all faults have ended")
 	begun := time.Now()
-	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
-	if s.hasOpenEviction() {
-		s.awaitPromise("evictions succeed", recoveryTime, s.completeEvictions)
-		begun = time.Now()
+	s.awaitHealing()
+	s.users.Wait()
+	agree := func() error { return s.verifyAgreement(s.members) }
+	if slices.ContainsFunc(s.members, func(h *host) bool { return h.mayBeExpired }) {
+		s.awaitPromise("late hosts join", s.healingTime()+max(0, renewalPause-time.Since(begun)), agree)
+	} else if slices.ContainsFunc(s.members, func(h *host) bool { return h.knownAt.IsZero() }) {
+		s.awaitPromise("late hosts join", s.healingTime()+max(0, joinPause-time.Since(begun)), agree)
 	}
-	isQuick := !s.traits.isRough() && !s.hadTrouble(wrongClock|weeksPass, s.recoveredAt) &&
-		!s.hadTrouble(paused, begun.Add(-starvedTime))
-	if isQuick {
-		s.awaitReunion()
+	if s.repeatLostEvictions(); s.hasOpenEviction() {
+		s.awaitPromise("revocations spread", s.healingTime(), agree)
 	}
 	for _, h := range s.membersWhere((*host).hasOpenSettings) {
-		s.awaitPromise("reloads succeed", rest(), func() error { return s.reloadAgent(h) })
+		err := s.reloadAgent(h)
+		s.expectf("reloads succeed", err == nil, "%v", err)
 	}
-	s.awaitValues(begun)
+	deadline := begun.Add(max(recoveryTime, time.Since(begun)+s.healingTime()))
+	await := func(check string, verify func() error) { s.awaitPromise(check, time.Until(deadline), verify) }
+	await("values reach each host", func() error { return s.nurseValues(begun) })
+	if r := s.findFinalRelease(); r != nil {
+		await("the last release ends everywhere", func() error { return s.verifyRelease(r) })
+	}
+	await("accepted events run", s.verifyEvents)
+	await("member events arrive", s.verifyMemberEvents)
 	s.settleReleases()
-	if !isQuick {
-		s.awaitPromise("members are alive", rest(), s.verifyAllMembers)
-		s.awaitPromise("revocations spread", rest(), s.verifyRevocations)
-	}
-	s.awaitPromise("accepted events run", rest(), s.verifyEvents)
-	s.awaitPromise("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members, false) })
-	s.awaitPromise("status is true", recoveryTime, func() error { return s.verifyStatus(pick(s, s.members...)) })
+	await("one epoch is in use", func() error { return s.verifyEpoch(s.members, false) })
+	await("status is true", func() error { return s.verifyStatus(pick(s, s.members...)) })
 	s.checkPastEvents()
+	s.awaitSingleEpoch(deadline) // the next rotation would hide the epochs that an interrupted rotation has left
+	s.awaitTemporaryHosts(deadline)
 	s.probeCommands()
 	s.markRecovered()
 }
 
-// awaitReunion checks that the members find each other within reunionTime, and share their revocations as quickly.
-func (s *step) awaitReunion() {
-	limit := reunionTime
-	if len(s.membersWhere(func(h *host) bool { return h.joinedAt.IsZero() })) > 0 {
-		limit += joinPause
-	}
-	hasOldTags := false // a short loss of packets causes no failure, so only the next push/pull brings lost tags
-	s.awaitPromise("members reunite quickly", limit, func() error {
-		err := s.verifyAllMembers()
-		if hasOldTags = errors.Is(err, errOldTags) && s.hadTrouble(impaired, s.recoveredAt); err != nil && !hasOldTags {
-			return err
-		}
-		return s.verifySamePrimary()
-	})
-	s.awaitPromise("revocations spread", reunionTime, s.verifyRevocations)
-	if hasOldTags {
-		s.awaitPromise("members are alive", recoveryTime-reunionTime, s.verifyAllMembers)
-	}
-}
-
-// awaitValues waits until each member has completed each value. It reloads a host whose handler has failed, because the
-// pauses between the agent's own attempts grow to an hour.
-func (s *step) awaitValues(begun time.Time) {
-	s.awaitPromise("values reach each host", recoveryTime, func() error {
-		s.noteEvictionWarnings()
-		err := s.verifyValues()
-		open, isIncomplete := errors.AsType[incompleteError](err)
-		if !isIncomplete || time.Since(begun) < valueTime {
-			return err
-		}
-		h, keeper := open.host, s.members[0]
-		if report, r := s.askStatus(keeper); !report.hasWarning(keeper, h, "") && errors.Is(s.verifyValues(), open) {
-			s.failf("status names hosts without a value", "after %v, %v: %v", valueTime, err, r)
-		}
-		for _, h := range s.members {
-			last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0])
-			if last != nil && last.state != stateDone {
-				_ = s.reloadAgent(h) // the next attempt repeats it
-			}
-		}
+// nurseValues is like verifyValues, but reloads a host whose handler has failed after valueTime, because the pauses
+// between the agent's own attempts grow to an hour.
+func (s *step) nurseValues(begun time.Time) error {
+	s.noteEvictionWarnings()
+	err := s.verifyValues()
+	open, isIncomplete := errors.AsType[incompleteError](err)
+	if !isIncomplete || time.Since(begun) < valueTime {
 		return err
-	})
+	}
+	keeper := s.members[0]
+	report, r := s.askStatus(keeper)
+	s.expectf("status is true", report.hasWarning(keeper, open.host, "") || !errors.Is(s.verifyValues(), open),
+		"after %v, %v, without a warning: %v", valueTime, err, r)
+	for _, h := range s.members {
+		last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0])
+		if last != nil && last.state != stateDone {
+			_ = s.reloadAgent(h) // the next attempt repeats it
+		}
+	}
+	return err
 }
 
 // probeCommands checks that the main commands succeed in a cluster without faults.
 func (s *step) probeCommands() {
 	const check = "commands work without faults"
-	s.awaitSingleEpoch() // the next rotation would hide the epochs that an interrupted rotation has left
-	s.awaitPromise(check, recoveryTime, s.verifyRotation)
+	s.awaitPromise(check, s.healingTime(), s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {
-			if r := s.changeValue(s.admin, pick(s, s.members...), v, "wait"); r.code != 0 {
-				s.failf("set works without faults", "got %v", r)
-			}
+			r := s.changeValue(s.admin, pick(s, s.members...), v, "wait")
+			s.expectf(check, r.code == 0, "set ended with %v", r)
 			v.settled = len(v.changes) - 1
 		}
 	}
-	if r := s.fireEvent(s.admin, pick(s, s.members...), s.newEvent("work", filter{}), waitDone); r.code != 0 {
-		s.failf("event works without faults", "got %v", r)
-	}
-	s.awaitPromise("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
-	s.awaitSingleEpoch()
+	r := s.fireEvent(s.admin, pick(s, s.members...), s.newEvent("work", filter{}), waitDone)
+	s.expectf(check, r.code == 0, "event ended with %v", r)
+	s.awaitPromise("queries are answered", s.healingTime(), func() error {
+		return s.verifyQuery(pick(s, s.members...))
+	})
+	s.awaitSingleEpoch(time.Now().Add(recoveryTime))
 }
 
 // awaitSingleEpoch waits until no member holds an old epoch. If only the last keeper holds one, that keeper first waits
 // for each other keeper.
-func (s *step) awaitSingleEpoch() {
-	limit := recoveryTime + time.Duration(len(s.keepers())-1)*takeoverTime
+func (s *step) awaitSingleEpoch(deadline time.Time) {
+	limit := time.Until(deadline) + time.Duration(len(s.keepers())-1)*takeoverTime
 	s.awaitPromise("old epochs are removed", limit, func() error { return s.verifyEpoch(s.members, true) })
 }
 
@@ -163,33 +116,42 @@ func (s *step) markRecovered() {
 		e.isComplete = true
 	}
 	if s.ci == nil {
-		s.enrollCI()
+		s.ci = s.enrollClient(fmt.Sprint("ci-", len(s.evictions)+1), "event:*")
 	}
 	time.Sleep(time.Millisecond)
 	s.recoveredAt = time.Now()
 	for _, h := range s.members {
-		h.joinedAt, h.knownAt, h.isPinned = s.recoveredAt, s.recoveredAt, false
+		h.joinedAt, h.knownAt, h.isPinned, h.mayBeExpired = s.recoveredAt, s.recoveredAt, false, false
 	}
 	s.logf("the cluster has recovered")
 }
 
-// inspectCluster leaves all faults as they are, and checks that the reports of the running agents become true. It does
-// nothing during a fault whose effects the simulator cannot predict.
+// inspectCluster leaves all faults as they are, and checks that the reports of the running agents become true. It skips
+// an agent that may or may not reach one of the members.
 func (s *step) inspectCluster() {
 	s.sayf("the operator waits, and inspects the cluster")
 	time.Sleep(detectionTime)
-	isKnown := func(h *host) bool { return !h.knownAt.IsZero() && !h.hadTrouble(lostState, h.knownAt) }
-	isUnclear := s.hadTrouble(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || s.traits.isRough()
-	if isUnclear || s.hasOpenEviction() || len(s.membersWhere(isKnown)) < len(s.members) {
-		return
-	}
-	for _, at := range s.membersWhere(func(h *host) bool {
-		return !h.hadTrouble(down, time.Now().Add(-detectionTime))
-	}) {
-		s.awaitPromise("members is true", recoveryTime, func() error { _, err := s.verifyMembers(at); return err })
-		s.awaitPromise("status is true", recoveryTime, func() error { return s.verifyStatus(at) })
-		s.awaitPromise("queries are answered", recoveryTime, func() error { return s.verifyQuery(at) })
+	isClear := true
+	await := func(check string, verify func() error) { s.awaitPromise(check, recoveryTime, verify) }
+	for _, at := range s.membersWhere(func(h *host) bool { return !h.hasTrouble(down) }) {
+		now := time.Now()
+		e := s.admin.excuseCommand(at, "members", result{begunAt: now})
+		for _, h := range s.members {
+			if e = cmp.Or(e, at.excuseOmission(h, now)); at.canReach(h) {
+				e = cmp.Or(e, at.excusePath(h, now))
+			}
+		}
+		if e != "" {
+			s.countCase(e, "members is true", true)
+			isClear = false
+			continue
+		}
+		await("members is true", func() error { _, err := s.verifyMembers(at, s.members); return err })
+		await("status is true", func() error { return s.verifyStatus(at) })
+		await("queries are answered", func() error { return s.verifyQuery(at) })
 		s.awaitConverged(at)
 	}
-	s.awaitPromise("accepted events run", recoveryTime, s.verifyEvents)
+	if isClear {
+		await("accepted events run", s.verifyEvents)
+	}
 }

@@ -198,3 +198,14 @@ func (s *step) setSameTextTwice() {
 	}
 	s.recoverCluster()
 }
+
+// cutPowerInStep switches a host off during its step of a rollout. No further step may begin.
+func (s *step) cutPowerInStep() {
+	s.foundCluster(plainTraits(3, 1))
+	r := s.newRelease(byRollingSet, 1)
+	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
+	s.members[1].awaitNextRun()
+	s.members[1].cutPower()
+	s.users.Wait()
+	s.wantRuns(r, 1, 1, 0)
+}

@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,9 @@ import (
 
 // releaseName is the name of the value and the events that rollouts use. The text of a release is its number.
 const releaseName = "release"
+
+// bothReleaseFilters are the filters that the manual gives a handler for releases.
+const bothReleaseFilters = "set:release,user:release"
 
 // deployWay is a way to deploy a release.
 type deployWay int
@@ -33,6 +37,7 @@ type release struct {
 	failingHost *host // the release fails there
 	duration    time.Duration
 
+	client           *client
 	begunAt, endedAt time.Time
 	result           result
 	report           rolloutReport
@@ -50,9 +55,9 @@ type releaseRun struct {
 
 // rolloutReport is the output of the commands that deploy.
 type rolloutReport struct {
-	ID      string // of the value
-	Stopped bool
-	Hosts   []struct {
+	ID, Value string // of the stored value
+	Stopped   bool
+	Hosts     []struct {
 		Node, State string
 		EventID     string `json:"event_id"`
 	}
@@ -94,26 +99,15 @@ func (s *step) rollBackRandomly() {
 	s.deployRandomly(s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
 }
 
-// deployRelease runs the command for a release. It checks the result of a rollout that nothing has disturbed.
+// deployRelease runs the command for a release, and checks its result.
 func (s *step) deployRelease(c *client, at *host, r *release) *release {
-	r.begunAt = time.Now()
+	r.client, r.begunAt = c, time.Now()
 	r.result = s.callAgent(c, at, r.arguments()...)
 	r.endedAt = time.Now()
-	isOverlapping := func(other *release) bool {
-		return other != r && (other.endedAt.IsZero() || other.endedAt.After(r.begunAt.Add(-time.Minute)))
-	}
-	if !r.result.decodeJSON(&r.report) || !r.isRollout() || !s.isCalm() ||
-		slices.ContainsFunc(s.releases, isOverlapping) {
-		return r
-	}
-	hasFailed := slices.ContainsFunc(r.runs, func(run *releaseRun) bool { return run.state == stateFailed })
-	if r.report.Stopped != hasFailed || hasFailed && r.result.code != exitFailed {
-		s.failf("rollouts stop exactly at a failure", "a run has failed: %t; got %v", hasFailed, r.result)
-	}
-	for _, h := range s.members {
-		if count := r.countRuns(h); !hasFailed && h.knownAt.Before(r.begunAt) && !h.knownAt.IsZero() && count != 1 {
-			s.failf("rollouts run once on each host", "%s ran %d times: %v", h.name, count, r.result)
-		}
+	r.result.decodeJSON(&r.report)
+	s.checkReportedStates(r)
+	if r.isRollout() {
+		s.checkRollout(r, at)
 	}
 	return r
 }
@@ -152,66 +146,43 @@ func (h *host) runRelease(ctx context.Context, begun *run, p kernel.Program) int
 	return 0
 }
 
-// checkStep checks the start of a run for a step of a rollout.
-func (w *world) checkStep(r *release, run *releaseRun) {
-	active, isNewStep := 1, true
-	for _, other := range r.runs {
-		if !r.isStep(other) || other.host.hadTrouble(lostState, r.begunAt) {
-			continue
-		}
-		if other.isActive {
-			active++
-		}
-		if other.eventID == run.eventID {
-			isNewStep = false
-		} else if other.state != stateDone {
-			w.failf("stopped rollouts start nothing", "%s starts release %d, which is %s on %s",
-				run.host.name, r.number, other.state, other.host.name)
-		}
+// findFinalRelease returns the latest release if a keeper has stored it in this round, and if no other release was
+// under way. Otherwise it returns nil.
+func (w *world) findFinalRelease() *release {
+	if len(w.releases) == 0 {
+		return nil
 	}
-	if active > r.size {
-		w.failf("at most N hosts run a step", "%d hosts run release %d, want at most %d", active, r.number, r.size)
+	r := slices.MaxFunc(w.releases, func(a, b *release) int { return a.begunAt.Compare(b.begunAt) })
+	isStored := r.report.ID != "" && r.report.Value == strconv.Itoa(r.number) && r.begunAt.After(w.recoveredAt)
+	if !isStored || w.hasRival(r) || r.client.eviction != nil || w.excuseValue(releaseName) != "" ||
+		w.hadKeeperTrouble(lostState, r.begunAt) {
+		return nil
 	}
-	// The event of the last step may reach its hosts after the command has ended.
-	if !r.endedAt.IsZero() && isNewStep {
-		if r.lateStep != "" {
-			w.failf("stopped rollouts start nothing", "%s starts release %d after %v",
-				run.host.name, r.number, r.result)
-		}
-		r.lateStep = run.eventID
-	}
-	for _, shown := range r.report.Hosts {
-		if shown.Node == run.host.name && shown.EventID != run.eventID {
-			w.failf("stopped rollouts start nothing", "%s starts release %d after %v", shown.Node, r.number, r.result)
-		}
-	}
+	return r
 }
 
-// checkRollbackStays checks that a host which has completed a release starts no release that had begun before it. Hosts
-// run events in the order of their arrival, so one of the two runs must be for a value.
-func (w *world) checkRollbackStays(r *release, run *releaseRun) {
-	if len(r.runs) == 0 || w.hadTrouble(anyTrouble, r.begunAt) || w.traits.isRough() {
-		return
-	}
-	isValueRun := r.way == bySet || r.way == byRollingSet && !r.isStep(run)
-	for _, later := range w.releases {
-		isDone := func(other *releaseRun) bool { return other.host == run.host && other.state == stateDone }
-		isLater := later.begunAt.After(r.runs[0].startedAt.Add(2 * w.traits.roundTrip))
-		if isLater && (isValueRun || later.way == bySet) && slices.ContainsFunc(later.runs, isDone) {
-			w.failf("a rollback wins", "%s runs release %d after %d", run.host.name, r.number, later.number)
+// verifyRelease returns an error unless all members store a release, and have begun no other release after it.
+func (w *world) verifyRelease(r *release) error {
+	for _, h := range w.members {
+		if stored, err := h.listValues(); stored[releaseName] != r.report.Value {
+			return cmp.Or(err, fmt.Errorf("%s stores %v, want release %d", h.name, stored, r.number))
+		}
+		last := h.lastRun(releaseName)
+		if h.releaseFilter == bothReleaseFilters && (last == nil || last.input != r.number) {
+			return fmt.Errorf("the latest run of %s is %+v, want release %d", h.name, last, r.number)
 		}
 	}
+	return nil
 }
 
 // settleReleases sets a good release, so that no host retries an earlier release or warns of it.
 func (s *step) settleReleases() {
-	if len(s.releases) > 0 {
-		s.awaitPromise("a rollback wins", recoveryTime, func() error {
-			r := s.deployRelease(s.admin, s.members[0], s.newRelease(bySet, 0))
-			if r.result.code != 0 {
-				return fmt.Errorf("got %v", r.result)
-			}
-			return nil
-		})
+	if len(s.releases) == 0 {
+		return
+	}
+	r := s.deployRelease(s.admin, s.members[0], s.newRelease(bySet, 0))
+	for _, h := range s.members {
+		s.expectf("a rollback wins", h.releaseFilter != bothReleaseFilters || r.reportedState(h) == stateDone,
+			"%s lacks release %d: %v", h.name, r.number, r.result)
 	}
 }

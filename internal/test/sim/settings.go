@@ -15,11 +15,9 @@ type settings struct {
 	hasAnnounce   bool   // a second handler has the filter set:deploy
 }
 
-// programsFor returns the programs that handle an event or a value.
+// programsFor returns the programs that handle a value.
 func (s settings) programsFor(name string) []string {
 	switch deploy := fmt.Sprint("deploy", s.deployVersion); {
-	case name == "work":
-		return []string{"work", "audit"}
 	case name == "deploy" && s.hasAnnounce:
 		return []string{deploy, "announce"}
 	case name == "deploy":
@@ -33,8 +31,8 @@ func (h *host) writeSettings() {
 	var text strings.Builder
 	w, s := h.world, h.settings.latest().value
 	fmt.Fprintf(&text, "profile: %s\ntag: {role: %s, v: '0'}\n", w.traits.profile, h.tags[0].value["role"])
-	if h != w.hosts[0] {
-		fmt.Fprintf(&text, "retry-join: [%s]\n", w.hosts[0].Addr)
+	if len(w.members) > 0 && h != w.members[0] {
+		fmt.Fprintf(&text, "retry-join: [%s]\n", w.members[0].Addr)
 	}
 	text.WriteString("handlers:\n")
 	add := func(name, filter, program, more string) {
@@ -45,12 +43,17 @@ func (h *host) writeSettings() {
 		h.writeFile("/opt/"+program, "#!/bin/sh\n", 0o755)
 	}
 	add("work", s.workFilter, "work", "")
-	add("audit", "user:work", "audit", "")
+	if !h.lacksAudit {
+		add("audit", "user:work", "audit", "")
+	}
+	add(watchProgram, "member-join,member-update,member-leave,member-failed", watchProgram, "")
 	add("again", "user:again", "again", ", idempotent: true")
 	add("ship", "user:ship", "ship", "")
 	add("ask", "query:ask", "ask", "")
 	add("config", "set:config", "config", "")
-	add(releaseName, "set:release,user:release", releaseName, "")
+	if h.releaseFilter != "" {
+		add(releaseName, h.releaseFilter, releaseName, "")
+	}
 	for _, program := range s.programsFor("deploy") {
 		add(strings.TrimRight(program, "0123456789"), "set:deploy", program, "")
 	}

@@ -28,7 +28,7 @@ func shrinkScenario(s scenario) error {
 	for size := (len(steps) + 1) / 2; size > 0; size /= 2 {
 		for end := len(steps); end > 0; end -= size {
 			fewer, candidate := slices.Delete(slices.Clone(steps), max(0, end-size), end), s
-			candidate.steps = formatSteps(fewer)
+			candidate.steps = formatNumbers(fewer)
 			if slices.ContainsFunc(runChild(candidate).Violations, isSameCheck) {
 				steps, s = fewer, candidate
 				fmt.Printf("%d steps still fail\n", len(steps))
@@ -40,8 +40,8 @@ func shrinkScenario(s scenario) error {
 	return fmt.Errorf("the run fails with %d steps", len(steps))
 }
 
-// formatSteps returns the value of the flag -steps. No step has the number 0.
-func formatSteps(numbers []int) string {
+// formatNumbers returns a list for parseNumbers. An empty list gives 0, which no step has.
+func formatNumbers(numbers []int) string {
 	if len(numbers) == 0 {
 		return "0"
 	}

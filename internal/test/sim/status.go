@@ -16,8 +16,8 @@ type statusReport struct {
 }
 
 type warning struct {
-	What  string
-	Nodes []string
+	Code, What, Next string
+	Nodes            []string
 }
 
 // isAbout reports whether a warning in the status of one host concerns a host.
@@ -35,8 +35,9 @@ func (r statusReport) hasWarning(at, h *host, text string) bool {
 
 // askStatus runs `status`, and checks its exit code.
 func (w *world) askStatus(at *host) (report statusReport, r result) {
-	if r = w.askAgent(at, "status"); r.decodeJSON(&report) && (r.code == 0) != (len(report.Warnings) == 0) {
-		w.failf("exit code of status", "got %v, want exit code 0 exactly without warnings", r)
+	if r = w.askAgent(at, "status"); r.decodeJSON(&report) {
+		w.expectf("exit codes fit the output", (r.code == 0) == (len(report.Warnings) == 0),
+			"status: got %v, want exit code 0 exactly without warnings", r)
 	}
 	return report, r
 }
@@ -51,7 +52,9 @@ func (s *step) askRandomStatus() {
 		s.sayf("admin at %s: status", at.name)
 		last := at.lastRun("work")
 		hasFailed := last != nil && last.state == stateFailed && !at.hadTrouble(down|fullDisk|slowDisk, last.startedAt)
-		if report, _ := s.askStatus(at); hasFailed && report.hasWarning(at, at, failureText) {
+		report, r := s.askStatus(at)
+		s.checkCommand(s.admin, at, "status", r)
+		if hasFailed && report.hasWarning(at, at, failureText) {
 			last.isInStatus = true
 		}
 	}
@@ -59,46 +62,54 @@ func (s *step) askRandomStatus() {
 
 // awaitConverged checks that `status --wait converged` fails on a host that has long been isolated.
 func (s *step) awaitConverged(at *host) {
-	r := s.callAgent(s.admin, at, "status", "--wait", "converged", "--timeout=1s")
+	r := s.callAgent(s.admin, at, "status", "--wait", "converged", "--timeout=3s")
 	knowsOthers := slices.ContainsFunc(s.members, func(h *host) bool {
-		return h != at && at.mustKnow(h, r.begunAt) && !h.hadTrouble(down, h.knownAt)
+		return h != at && at.excuseOmission(h, r.begunAt) == "" && !h.hadTrouble(down, h.knownAt)
 	})
-	if r.code == 0 && knowsOthers && at.hasAlwaysHad(isolated, r.begunAt.Add(-detectionTime)) {
-		s.failf("isolated hosts have not converged", "status --wait converged at %s: %v", at.name, r)
+	if knowsOthers && at.hasAlwaysHad(isolated, r.begunAt.Add(-detectionTime)) {
+		s.expectf("status is true", r.code != 0, "status --wait converged at %s: %v", at.name, r)
 	}
 }
 
 // failureText is a part of the warning about the handler work.
 const failureText = "failed for user:work"
 
-// cause connects a warning with the facts that justify it.
-type cause struct {
-	text        string // a part of the warning
-	isJustified func(at, h *host) bool
+// isJustified reports whether the facts justify a warning with a code about h in the status of another host.
+func (h *host) isJustified(code string, at *host) bool {
+	w, now := h.world, time.Now()
+	switch code {
+	case "no-answer", "epoch-behind":
+		return at.excusePath(h, now.Add(w.healingTime())) != ""
+	case "temporary-no-answer":
+		return w.hadTrouble(temporary, now) || w.hadTrouble(lostState, w.recoveredAt)
+	case "no-keeper":
+		return h.excuseKeepers(now.Add(w.healingTime())) != ""
+	case "disk-unwritable", "audit-unwritable", "cert-unwritable":
+		return h.hasTrouble(fullDisk)
+	case "handler-failed", "handler-changed", "value-failed":
+		return h.mayWarnOfFailure()
+	case "event-late":
+		return h.hasLateRun()
+	case "more-problems":
+		return h.mayWarnOfFailure() || h.hasLateRun() || h.hasTrouble(fullDisk)
+	case "value-pending", "value-not-run", "value-stranded", "values-differ":
+		return slices.ContainsFunc(w.values, w.isValueEnded)
+	case "events-expired":
+		return h.hadTrouble(weeksPass|wrongClock, now.Add(-missedEventTime))
+	case "events-lost":
+		return w.hadTrouble(weeksPass|wrongClock|lostState, now.Add(-missedEventTime))
+	case "udp-blocked", "udp-out-blocked":
+		return h.hasTrouble(isolated | impaired)
+	case "tcp-blocked":
+		return h.IsBehindNAT || h.hasTrouble(isolated)
+	case "old-agent", "held-back":
+		return w.traits.oldProtocol > 0
+	}
+	return false
 }
 
-func listCauses() []cause {
-	ever := func(t trouble) func(_, h *host) bool {
-		return func(_, h *host) bool { return h.world.hadTrouble(t, h.world.begunAt) }
-	}
-	hasTrouble := func(_, h *host) bool { return h.world.hadTrouble(anyTrouble, time.Now()) }
-	hasEndedValue := func(at, _ *host) bool { return slices.ContainsFunc(at.world.values, at.world.isValueEnded) }
-	return []cause{
-		{"no answer from", func(at, h *host) bool { return !at.canReach(h) }},
-		{"no live keeper", func(at, _ *host) bool { return !slices.ContainsFunc(at.world.keepers(), at.canReach) }},
-		{"cannot be written", func(_, h *host) bool { return h.hasTrouble(fullDisk) }},
-		{"failed for", func(_, h *host) bool { return h.mayWarnOfFailure() }},
-		{"came out of order", func(_, h *host) bool { return h.hasLateRun() }},
-		{"more problems", func(_, h *host) bool { return h.mayWarnOfFailure() || h.hasLateRun() }},
-		{"is not completed", hasEndedValue},
-		{"new hosts do not receive value", hasEndedValue},
-		{"lacks the latest value", hasEndedValue},
-		{"expired while", ever(weeksPass | wrongClock)},
-		{"that no member has any more", ever(weeksPass | wrongClock | lostState)},
-		{"can open a TCP connection", func(_, h *host) bool { return h.IsBehindNAT }},
-		{"", hasTrouble},
-	}
-}
+// missedEventTime is how long `status` warns of a missed event.
+const missedEventTime = 3 * day
 
 // lastRun returns the latest run of a program, or nil.
 func (h *host) lastRun(program string) *run {
@@ -156,7 +167,7 @@ func (w *world) verifyStatus(at *host) error {
 		return fmt.Errorf("status at %s ended with %v", at.name, r)
 	}
 	for _, warning := range report.Warnings {
-		if !slices.ContainsFunc(listCauses(), func(c cause) bool { return w.isWarningJustified(c, at, warning) }) {
+		if !w.isWarningJustified(at, warning) {
 			return fmt.Errorf("status at %s warns without a cause: %+v", at.name, warning)
 		}
 	}
@@ -174,15 +185,18 @@ func (w *world) verifyStatus(at *host) error {
 	return nil
 }
 
-// isWarningJustified reports whether a cause explains a warning for each member that the warning is about.
-func (w *world) isWarningJustified(c cause, at *host, warning warning) bool {
-	about := w.membersWhere(func(h *host) bool { return warning.isAbout(at, h) })
+// isWarningJustified reports whether the facts justify a warning for each member that the warning is about.
+func (w *world) isWarningJustified(at *host, warning warning) bool {
+	isRevoked := func(e *eviction) bool { return strings.Contains(warning.What, fmt.Sprintf("client %q was", e.name)) }
+	if warning.Code == "handler-failed" && slices.ContainsFunc(w.evictions, isRevoked) {
+		return true // the eviction has prevented a run that was about to start
+	}
+	about := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !warning.isAbout(at, h) })
 	if len(about) > 1 && len(warning.Nodes) == 0 {
 		about = slices.DeleteFunc(about, func(h *host) bool { return h == at })
 	}
 	if len(about) == 0 {
 		about = []*host{at}
 	}
-	lacksCause := func(h *host) bool { return !c.isJustified(at, h) }
-	return strings.Contains(warning.What, c.text) && !slices.ContainsFunc(about, lacksCause)
+	return !slices.ContainsFunc(about, func(h *host) bool { return !h.isJustified(warning.Code, at) })
 }

@@ -2,7 +2,10 @@
 
 package sim
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // This file has the stories of past faults with wrong clocks.
 
@@ -125,4 +128,29 @@ func (s *step) correctClocksInQuery() {
 	p.endPeriod()
 	time.Sleep(detectionTime)
 	s.recoverCluster()
+}
+
+// fireDuringClockJump fires an event while the clock of a running host is 2 hours ahead. Another host misses the event,
+// and starts with such a clock. Each must run the event afterwards, or a command must report the loss.
+func (s *step) fireDuringClockJump() {
+	s.foundCluster(plainTraits(3, 1))
+	keeper, running, starting := s.members[0], s.members[1], s.members[2]
+	time.Sleep(saveTime)
+	starting.cutPower()
+	p, wrong := s.beginPeriod(wrongClock, nil), []machine{running.machine, starting.machine}
+	setClocks(wrong, 2*time.Hour)
+	e := s.fireWork(keeper, filter{}, waitNone)
+	starting.startAgent()
+	time.Sleep(20 * time.Second)
+	setClocks(wrong, 0)
+	p.endPeriod()
+	s.awaitHealing()
+	s.awaitPromise("accepted events run", recoveryTime, func() error {
+		for h, state := range s.askOutcome(keeper, e) {
+			if !e.hasBegunOn(h) && state != stateNotRun {
+				return fmt.Errorf("%s has not run the event, and reports %q", h.name, state)
+			}
+		}
+		return nil
+	})
 }

@@ -14,13 +14,66 @@ func (s *step) evictClientInRun() {
 	e := s.newEvent("again", filter{node: h.name})
 	e.slowHost = h
 	s.fireEvent(c, h, e, waitReceived)
-	s.ci, c.eviction = nil, s.beginEviction("client", c.name)
-	s.evictIdentity(c.eviction, keeper)
+	s.evictIdentity(s.beginClientEviction(c), keeper)
 	h.killAgent()
 	h.startAgent()
 	time.Sleep(3 * time.Second)
 	if state := s.askOutcome(h, e)[h]; state != stateRestarted {
 		s.failf("interrupted runs are reported", "got %q on %s, want %q", state, h.name, stateRestarted)
 	}
+	s.recoverCluster()
+}
+
+// evictWithSkewedKeeper evicts a new client whose issuer has a clock that is ahead, within the tolerance.
+func (s *step) evictWithSkewedKeeper() {
+	s.foundCluster(plainTraits(3, 2))
+	s.members[0].beginTrouble(skewedClock)
+	s.members[0].ClockOffset = maxSkew
+	c := s.enrollClient("guest", "event:*")
+	time.Sleep(20 * time.Second)
+	s.evictIdentity(s.beginClientEviction(c), s.members[1])
+	s.tryEvictedClient(c, s.members[2])
+}
+
+// cutPowerAfterEviction checks that a host which has confirmed an eviction enforces it without any other host.
+func (s *step) cutPowerAfterEviction() {
+	s.foundCluster(plainTraits(3, 1))
+	h, c := s.members[2], s.ci
+	s.evictIdentity(s.beginClientEviction(c), s.members[0])
+	for _, member := range s.members {
+		member.cutPower()
+	}
+	h.startAgent()
+	time.Sleep(2 * startTime)
+	s.tryEvictedClient(c, h)
+}
+
+// evictInRotation evicts a host that has installed the next epoch. The cluster must never use that epoch.
+func (s *step) evictInRotation() {
+	s.foundCluster(plainTraits(3, 1))
+	s.checkExitCode("keys install", s.callAgent(s.admin, s.members[0], "keys", "install"), 0)
+	s.evictIdentity(s.beginHostEviction(s.members[2]), s.members[0])
+}
+
+// evictWithoutKeeper evicts a host with the root key while the only keeper is off. That keeper must replace the epoch
+// when it returns.
+func (s *step) evictWithoutKeeper() {
+	s.foundCluster(plainTraits(3, 1))
+	s.carryRootKey(s.admin.machine)
+	s.switchOffOneOf(s.keepers())
+	at, e := s.members[1], s.beginHostEviction(s.members[2])
+	s.callAgent(s.admin, at, withRootKey("evict", "node", e.name)...)
+	e.confirmedAt[at] = time.Now()
+	s.recoverCluster()
+}
+
+// evictIssuer evicts the keeper that has enrolled a host. That host must renew its certificate, so that a new host
+// accepts it.
+func (s *step) evictIssuer() {
+	s.foundCluster(plainTraits(2, 2))
+	s.mustGrow(s.enrollHost(s.members[1]))
+	time.Sleep(goodHealingTime)
+	s.evictIdentity(s.beginHostEviction(s.members[1]), s.members[0])
+	s.mustGrow(s.enrollHost(s.members[0]))
 	s.recoverCluster()
 }

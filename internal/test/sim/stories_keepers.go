@@ -62,12 +62,13 @@ func (s *step) fillDiskOfKeeper() {
 	full, victim := s.members[0], s.members[4]
 	p := s.beginPeriod(fullDisk, full)
 	full.Disk.IsFull = true
-	victim.eviction = s.beginEviction("node", victim.name)
-	s.members = s.members[:4]
+	s.beginHostEviction(victim)
 	_, before := victim.listEpochs()
 	s.admin.runFor(20*time.Millisecond, "", addressTo(s.members[1], []string{"evict", "node", victim.name})...)
 	s.lastEpoch = before.Number + 1
-	s.awaitPromise("revocations spread", 10*time.Second, s.verifyRevocations)
+	s.awaitPromise("revocations spread", 10*time.Second, func() error {
+		return verifySame(s.members, "revocations", (*host).listRevocations)
+	})
 	s.awaitPromise("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members[1:], false) })
 	s.fireBurst()
 	full.Disk.IsFull = false
@@ -95,12 +96,10 @@ func (s *step) stopOnlyKeeper() {
 func (s *step) isolateForFiveWeeks() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
-	p := s.beginPeriod(isolated, h)
 	s.cutOffDuring(h, func() {
 		time.Sleep(5 * detectionTime) // the 30 days until the host forgets a member begin at its failure
 		s.passWeeks(4)
 	})
-	p.endPeriod()
 	s.recoverCluster()
 }
 
@@ -117,5 +116,38 @@ func (s *step) passTwoYears() {
 	s.recoverCluster()
 	if r := s.fireEvent(s.ci, s.members[3], s.newEvent("work", filter{}), waitDone); r.code != 0 {
 		s.failf("honest clients stay accepted", "got %v", r)
+	}
+}
+
+// rotateByAge checks that a keeper replaces an old epoch without an operator.
+func (s *step) rotateByAge() {
+	s.foundCluster(plainTraits(3, 1))
+	_, before := s.members[0].listEpochs()
+	s.passWeeks(1)
+	s.lastEpoch = before.Number + 1
+	s.awaitPromise("one epoch is in use", 0, func() error { return s.verifyEpoch(s.members, false) })
+}
+
+// restartAfterRenewal restarts a host after the end of its first certificate, while the only keeper is off.
+func (s *step) restartAfterRenewal() {
+	s.foundCluster(plainTraits(3, 1))
+	s.passWeeks(4)
+	s.members[0].cutPower()
+	s.members[1].cutPower()
+	s.members[1].startAgent()
+	s.awaitPromise("renewals survive a power cut", goodHealingTime, func() error {
+		return s.verifySameMembers(s.members[1:])
+	})
+}
+
+// newWorstDayStory returns the story of a procedure in worst_days.go. A new host must be able to join afterwards.
+func newWorstDayStory(procedure func(*step)) func(*step) {
+	return func(s *step) {
+		s.foundCluster(plainTraits(3, 1))
+		s.changeValue(s.admin, s.members[0], s.values[1], "wait")
+		procedure(s)
+		s.recoverCluster()
+		s.mustGrow(s.enrollHost(s.members[0]))
+		s.awaitPromise("late hosts join", goodHealingTime, func() error { return s.verifyAgreement(s.members) })
 	}
 }

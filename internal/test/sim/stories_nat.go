@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -20,7 +21,7 @@ func (s *step) restartOnlyPublicHost() {
 		must(s.verifyRotation())
 		restart()
 		h.startAgent()
-		s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
+		s.awaitPromise("members are alive", 2*goodHealingTime, s.verifyAllMembers)
 	}
 	s.recoverCluster()
 }
@@ -34,10 +35,10 @@ func (s *step) changeTagsOfOnlyPublicHost() {
 	time.Sleep(saveTime)
 	for range 3 {
 		s.changeTagsOf(h)
-		s.awaitPromise("members are alive", reunionTime, s.verifyAllMembers)
+		s.awaitPromise("members are alive", goodHealingTime, s.verifyAllMembers)
 		h.killAgent()
 		h.startAgent()
-		time.Sleep(reunionTime)
+		time.Sleep(goodHealingTime)
 	}
 }
 
@@ -55,7 +56,7 @@ func (s *step) rebootOnlyPublicHost() {
 	h.stopAgent(syscall.SIGINT)
 	time.Sleep(detectionTime)
 	h.startAgent()
-	s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
+	s.awaitPromise("members are alive", 2*goodHealingTime, s.verifyAllMembers)
 	s.recoverCluster()
 }
 
@@ -67,25 +68,20 @@ func (s *step) cutOffHostBehindNAT() {
 	h.IsBehindNAT, s.members[2].IsBehindNAT, s.traits.hasNAT = true, true, true
 	time.Sleep(saveTime)
 	s.cutOffDuring(h, func() { time.Sleep(detectionTime) })
-	s.awaitPromise("members are alive", 2*reunionTime, s.verifyAllMembers)
+	s.awaitPromise("members are alive", 2*goodHealingTime, s.verifyAllMembers)
 }
 
 // missTagsBehindNAT disconnects a host behind NAT briefly, while another such host changes its tags. Most members are
 // behind NAT, so the push/pull with a random member usually fails.
 func (s *step) missTagsBehindNAT() {
-	s.foundCluster(plainTraits(6, 1))
-	for _, h := range s.members[1:] {
-		h.stopAgent(syscall.SIGTERM)
-		h.IsBehindNAT, s.traits.hasNAT = true, true
-		h.startAgent()
-	}
+	s.foundBehindNAT(6)
 	for _, h := range s.members[2:] {
-		time.Sleep(starvedTime)
+		time.Sleep(time.Minute)
 		s.cutOffDuring(h, func() {
 			s.changeTagsOf(s.members[1])
 			time.Sleep(3 * time.Second)
 		})
-		s.awaitPromise("members are alive", recoveryTime, s.verifyAllMembers)
+		s.awaitHealing()
 	}
 }
 
@@ -121,5 +117,51 @@ func (s *step) askBehindNAT() {
 	h.IsBehindNAT, s.traits.hasNAT = true, true
 	if err := s.verifyQuery(h); err != nil {
 		s.failf("queries are answered", "%v", err)
+	}
+}
+
+// foundBehindNAT creates a cluster in which only the keeper accepts connections.
+func (s *step) foundBehindNAT(hosts int) {
+	s.foundCluster(plainTraits(hosts, 1))
+	for _, h := range s.members[1:] {
+		h.stopAgent(syscall.SIGTERM)
+		h.IsBehindNAT, s.traits.hasNAT = true, true
+		h.startAgent()
+	}
+}
+
+// repeatOutagesBehindNAT disconnects hosts behind NAT until both ends of each path count UDP as blocked. The keeper
+// changes each kind of shared state meanwhile.
+func (s *step) repeatOutagesBehindNAT() {
+	s.foundBehindNAT(5)
+	keeper := s.members[0]
+	for i, h := range s.members[1:] {
+		time.Sleep(20*time.Second + s.upTo(30*time.Second))
+		s.cutOffDuring(h, func() {
+			s.users.Go(func() {
+				s.changeTagsOf(keeper)
+				s.changeValue(s.admin, keeper, s.values[0], "set")
+				s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprint("stolen-", i))
+			})
+			time.Sleep(pick[time.Duration](s, 5, 25, 25, 70) * time.Second)
+		})
+		s.awaitHealing()
+	}
+}
+
+// fireLargeEventBehindNAT fires large events through a host behind NAT, just after other hosts have lost power. The
+// keeper must fetch each payload from the origin, and not wait for a dead host.
+func (s *step) fireLargeEventBehindNAT() {
+	s.foundCluster(plainTraits(5, 1))
+	origin := s.members[1]
+	origin.IsBehindNAT, s.traits.hasNAT = true, true
+	time.Sleep(roughHealingTime + startTime)
+	for range 2 { // the first pull finds out that the origin accepts no connection
+		e := s.newEvent("work", filter{})
+		e.payload += strings.Repeat(" x", maxInlinePayload)
+		s.fireEvent(s.admin, origin, e, waitReceived)
+		for _, h := range s.members[2:] {
+			h.cutPower()
+		}
 	}
 }

@@ -48,9 +48,8 @@ func (s *step) changeTagsOf(h *host) {
 	proposed := h.tags.proposeVersion(want)
 	var report struct{ Tags tags }
 	if r := s.callAgent(s.admin, h, args...); r.code == 0 && r.decodeJSON(&report) && !h.hadTrouble(wiped, r.begunAt) {
-		if h.tags.confirmVersion(proposed); !maps.Equal(report.Tags, want) {
-			s.failf("tags", "tags on %s printed %v, want %v", h.name, report.Tags, want)
-		}
+		h.tags.confirmVersion(proposed)
+		s.expectf("tags are true", maps.Equal(report.Tags, want), "%s printed %v, want %v", h.name, report.Tags, want)
 	}
 }
 

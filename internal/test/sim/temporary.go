@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,7 @@ func (s *step) runTemporaryHost() {
 func (s *step) bootTemporaryHost(invitation string) *host {
 	h := s.newHost()
 	h.IsBehindNAT = s.traits.hasNAT && s.oneIn(2)
+	h.Protocol = 0 // the tag needs protocol 1.10
 	h.writeSettings()
 	h.writeFile(home+"/config.d/temporary.yaml", "tag: {secgossip.temporary: 'yes'}\n", 0o600)
 	r := h.runCommand(invitation, "enroll", "--node", h.name, "--advertise", h.Addr.String())
@@ -65,13 +67,13 @@ func (s *step) endTemporaryHost(h *host, how departure) {
 	s.sayf("the temporary host %s %s", h.name, how)
 	switch how {
 	case byLeave:
-		hasStarted := !h.hadTrouble(down, time.Now().Add(-time.Second))
+		e := h.excuseAgent(time.Now())
 		h.keepDown()
 		r := h.runCommand("", "leave", "--timeout=80s")
-		isCalm := !s.hadTrouble(anyTrouble&^(temporary|down), s.recoveredAt)
-		if hasStarted && isCalm && r.code != 0 && r.code != exitSilent {
-			s.failf("hosts leave without a client", "leave on %s ended with %v", h.name, r)
-		}
+		e = cmp.Or(e, agentIsOff.onlyIf(h.hadTrouble(paused, r.begunAt)),
+			clockIsWrong.onlyIf(h.hadTrouble(wrongClock, r.begunAt)))
+		s.expectUnlessf(e, "hosts leave without a client", r.code == 0 || r.code == exitSilent,
+			"leave on %s ended with %v", h.name, r)
 	case byShutdown:
 		h.stopAgent(syscall.SIGINT)
 	}
@@ -80,25 +82,19 @@ func (s *step) endTemporaryHost(h *host, how departure) {
 
 // awaitTemporaryHosts checks that all members stop expecting the temporary hosts that have ended, without an operator.
 // A member that has lost its state counts vanishTime again, also for the hosts of earlier rounds.
-func (s *step) awaitTemporaryHosts() {
+func (s *step) awaitTemporaryHosts(deadline time.Time) {
 	since := time.Now()
 	if s.hadTrouble(lostState, s.recoveredAt) {
 		since = s.begunAt
 	}
 	ended := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return !h.hadTrouble(temporary, since) })
-	deadline := time.Now().Add(vanishTime + recoveryTime)
-	for pause := time.Second; len(ended) > 0; pause = min(2*pause, time.Minute) {
-		err := s.verifyNotExpected(ended)
-		if err == nil {
-			break
-		}
-		if time.Now().After(deadline) {
-			s.abortf("temporary hosts need no operator", "%v", err)
-		}
-		time.Sleep(pause)
+	if len(ended) > 0 {
+		s.awaitPromise("temporary hosts need no operator", time.Until(deadline)+vanishTime, func() error {
+			return s.verifyNotExpected(ended)
+		})
 	}
 	for _, p := range s.periods {
-		if p.isOpen() && slices.Contains(ended, p.host) {
+		if p.isOpen() && slices.ContainsFunc(ended, func(h *host) bool { return h.Machine == p.machine }) {
 			p.endPeriod()
 		}
 	}
@@ -146,7 +142,7 @@ func (s *step) scaleInAndOut() {
 	}
 	time.Sleep(vanishTime - time.Minute)
 	s.mustGrow(s.enrollHost(keeper))
-	s.awaitTemporaryHosts()
+	s.awaitTemporaryHosts(time.Now())
 	for _, at := range s.members {
 		s.checkExitCode("status", s.askAgent(at, "status"), 0)
 		r := s.changeValue(s.admin, at, deploy, "wait")

@@ -17,6 +17,7 @@ type timeline struct {
 	begunAt    time.Time
 	lines      []line
 	violations []violation
+	tally      tally
 }
 
 type line struct {

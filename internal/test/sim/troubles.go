@@ -5,19 +5,23 @@ package sim
 import (
 	"slices"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
 )
 
 // trouble is a set of conditions that excuse a host from some promises.
 type trouble uint
 
 const (
-	down     trouble = 1 << iota // the agent does not run, or is stopping
-	paused                       // the machine is frozen
-	isolated                     // no packet reaches or leaves the host
-	impaired                     // some packets between hosts are lost
+	down        trouble = 1 << iota // the agent does not run, or is stopping
+	paused                          // the machine is frozen
+	isolated                        // no packet reaches or leaves the host
+	impaired                        // some packets between hosts are lost
+	lostAnswers                     // clients receive nothing from the host
 	fullDisk
 	slowDisk
 	skewedClock   // the clock is wrong within the tolerance of 2 minutes
+	clockJump     // the clock has jumped ahead
 	wrongClock    // the clock is wrong by more
 	weeksPass     // all machines are frozen most of the time
 	brokenHandler // each run for the value deploy fails
@@ -30,21 +34,35 @@ const (
 	anyTrouble  = ^trouble(0) &^ reconfigured
 )
 
-// saveTime limits how long an agent may take to store a fact, or to notice free space. Agents try every 2 to 10 s.
+// writeRetryTime limits how long an agent may take to notice free space. Agents try every 5 s.
+const writeRetryTime = 6 * time.Second
+
+// saveTime limits how long an agent may take to store a fact. Agents save every 2 to 10 s.
 const saveTime = 20 * time.Second
 
 // period is the time during which a host had a trouble.
 type period struct {
 	trouble  trouble
-	host     *host // nil for all hosts
+	machine  *kernel.Machine       // nil for all machines
+	isOnPath func(a, b *host) bool // limits a trouble of the network to some paths; may be nil
 	from, to time.Time
 }
 
-// beginPeriod records the start of a trouble.
+// beginPeriod records the start of a trouble of a host, or of all machines if h is nil.
 func (w *world) beginPeriod(t trouble, h *host) *period {
-	w.periods = append(w.periods, &period{trouble: t, host: h, from: time.Now()})
-	return w.periods[len(w.periods)-1]
+	if h == nil {
+		return machine{world: w}.beginTrouble(t)
+	}
+	return h.beginTrouble(t)
 }
+
+func (m machine) beginTrouble(t trouble) *period {
+	p := &period{trouble: t, machine: m.Machine, from: time.Now()}
+	m.world.periods = append(m.world.periods, p)
+	return p
+}
+
+func (p *period) isOn(m machine) bool { return p.machine == nil || p.machine == m.Machine }
 
 func (p *period) endPeriod() { p.to = time.Now() }
 
@@ -55,7 +73,7 @@ func (h *host) noteTrouble(t trouble) { h.world.beginPeriod(t, h).endPeriod() }
 
 func (p *period) isTroubleSince(t trouble, since time.Time) bool {
 	if p.trouble == fullDisk {
-		since = since.Add(-saveTime)
+		since = since.Add(-writeRetryTime)
 	}
 	return p.trouble&t != 0 && (p.isOpen() || !p.to.Before(since))
 }
@@ -65,10 +83,16 @@ func (w *world) hadTrouble(t trouble, since time.Time) bool {
 	return slices.ContainsFunc(w.periods, func(p *period) bool { return p.isTroubleSince(t, since) })
 }
 
-// hadTrouble reports whether the host has had any of the troubles since a time.
-func (h *host) hadTrouble(t trouble, since time.Time) bool {
+// hadTrouble reports whether the machine has had any of the troubles since a time.
+func (m machine) hadTrouble(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(m.world.periods, func(p *period) bool { return p.isOn(m) && p.isTroubleSince(t, since) })
+}
+
+// hadPathTrouble reports whether a fault has dropped packets between two hosts since a time.
+func (h *host) hadPathTrouble(other *host, since time.Time) bool {
 	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
-		return (p.host == nil || p.host == h) && p.isTroubleSince(t, since)
+		return p.isTroubleSince(isolated|impaired, since) && (p.isOn(h.machine) || p.isOn(other.machine)) &&
+			(p.isOnPath == nil || p.isOnPath(h, other))
 	})
 }
 
@@ -78,7 +102,7 @@ func (h *host) hasTrouble(t trouble) bool { return h.hasAlwaysHad(t, time.Now())
 // hasAlwaysHad reports whether the host has had one of the troubles without a break since a time.
 func (h *host) hasAlwaysHad(t trouble, since time.Time) bool {
 	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
-		return (p.host == nil || p.host == h) && p.trouble&t != 0 && p.isOpen() && !p.from.After(since)
+		return p.isOn(h.machine) && p.trouble&t != 0 && p.isOpen() && !p.from.After(since)
 	})
 }
 

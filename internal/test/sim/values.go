@@ -3,7 +3,7 @@
 package sim
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +15,7 @@ type value struct {
 	name       string
 	changes    []*change
 	isChanging bool
-	settled    int // the release that all members had at the latest recovery
+	settled    int // the release that all members had at the latest recovery, or -1
 }
 
 // change is one call of set or unset.
@@ -23,6 +23,7 @@ type change struct {
 	isUnset               bool
 	client                *client
 	begunAt               time.Time
+	mayLose               bool // see mayGetLowerNumber
 	isAccepted, isRefused bool // both are false if the result is unknown
 }
 
@@ -65,14 +66,15 @@ func (s *step) changeValue(c *client, at *host, v *value, mode string) (r result
 		args = append(args, "--wait", "--timeout=20s")
 	}
 	var report valueReport
+	next.mayLose = s.mayGetLowerNumber()
 	r = s.callAgent(c, at, args...)
 	next.isAccepted = r.decodeJSON(&report) && report.ID != ""
 	next.isRefused = !next.isAccepted && strings.Contains(r.stderr, "nothing was changed")
 	hasKeeper := slices.ContainsFunc(s.hosts, func(h *host) bool {
 		return h.isKeeper && !h.hasAlwaysHad(down, r.begunAt.Add(-stopTime))
 	})
-	if next.isAccepted && !hasKeeper {
-		s.failf("values need a keeper", "all keepers are off: %v", r)
+	if next.isAccepted {
+		s.expectf("values need a keeper", hasKeeper, "all keepers are off: %v", r)
 	}
 	if mode == "wait" && report.Hosts != nil {
 		s.checkProgress("set --wait", at, v, report, r)
@@ -89,13 +91,17 @@ func (s *step) getValue(at *host, v *value) {
 	var report valueReport
 	if r := s.callAgent(s.admin, at, "get", v.name); r.decodeJSON(&report) {
 		s.checkProgress("get", at, v, report, r)
+	} else if isRightfulError("get", r) && v.settled >= 0 {
+		isUnset := slices.ContainsFunc(v.changes[v.settled:], func(c *change) bool { return c.isUnset })
+		e := cmp.Or(notJoinedYet.onlyIf(at.knownAt.IsZero()), stateIsLost.onlyIf(at.hadTrouble(lostState, at.knownAt)))
+		s.expectUnlessf(e, "values reach each host", isUnset, "%s lacks %s %d: %v", at.name, v.name, v.settled, r)
 	}
 }
 
 // checkProgress checks the state of each host in the output of `set --wait` or `get`.
 func (w *world) checkProgress(command string, at *host, v *value, report valueReport, r result) {
 	release, _ := strconv.Atoi(report.Value) // verifyValues checks the text
-	var names []string
+	var names, silent []string
 	for _, s := range report.Hosts {
 		names = append(names, s.Node)
 		h := w.findHost(s.Node)
@@ -103,15 +109,24 @@ func (w *world) checkProgress(command string, at *host, v *value, report valueRe
 			continue
 		}
 		isComplete := func(s settings) bool { return h.hasCompleted(s, v, release) }
-		if s.State == stateDone && !slices.ContainsFunc(h.settings.valuesSince(r.begunAt), isComplete) {
-			w.failf("done values have succeeded", "%s reports %s %d as done on %s, whose handlers are %+v",
-				command, v.name, release, h.name, h.settings.latest().value)
+		switch settings := h.settings.valuesSince(r.begunAt); s.State {
+		case stateDone:
+			w.expectf("done values have succeeded", slices.ContainsFunc(settings, isComplete),
+				"%s reports %s %d as done on %s, with the handlers %+v", command, v.name, release, h.name, settings)
+		case stateFailed:
+			isFailed := func(r *run) bool { return r.value == v && r.state != stateDone }
+			w.expectUnlessf(runIsRepeated.onlyIf(h.hadTrouble(down, v.changes[release].begunAt)),
+				"failed values have failed", slices.ContainsFunc(h.started, isFailed), "%s: %v", command, r)
+		case stateOff, stateNoAnswer:
+			silent = append(silent, h.name)
 		}
-		if s.State == stateNoHandler && !h.hadTrouble(down|wiped, r.begunAt.Add(-saveTime)) {
-			w.failf("values find their handlers", "%s reports no handler on %s: %v", command, h.name, r)
-		}
+		w.expectUnlessf(agentIsOff.onlyIf(h.hadTrouble(down, r.begunAt.Add(-saveTime))), "values find their handlers",
+			s.State != stateNoHandler, "%s reports no handler on %s: %v", command, h.name, r)
 	}
 	w.checkTargets(command, at, filter{}, r, names)
+	if r.code != exitRefused {
+		w.checkAnswers(command, at, filter{}, r, silent)
+	}
 }
 
 // hasCompleted reports whether all programs that the settings have for a value have succeeded for a release.
@@ -121,126 +136,32 @@ func (h *host) hasCompleted(s settings, v *value, release int) bool {
 	})
 }
 
-// canReorderValues reports whether an earlier set may win. That needs a wrong clock of a client, and a keeper that
-// lacks the earlier value.
-func (w *world) canReorderValues() bool {
-	hasSecondKeeper := slices.ContainsFunc(w.hosts[1:], func(h *host) bool { return h.isKeeper })
-	return (hasSecondKeeper || w.hadTrouble(lostState, w.begunAt)) && w.hadTrouble(skewedClock|wrongClock, w.begunAt)
+// mayGetLowerNumber reports whether an earlier set may win against a set that begins now. That needs a wrong clock of a
+// client, and a keeper that lacks the earlier value.
+func (w *world) mayGetLowerNumber() bool {
+	mayLackValue := slices.ContainsFunc(w.hosts, func(h *host) bool {
+		return h.isKeeper && (h.hadTrouble(lostState, w.recoveredAt) ||
+			h != w.members[0] && h.excusePath(w.members[0], time.Now()) != "")
+	})
+	return mayLackValue &&
+		(w.admin.hadTrouble(skewedClock, time.Now().Add(-2*maxSkew)) || w.admin.hadTrouble(wrongClock, w.begunAt))
 }
 
 // checkValueRun checks the start of a run for a value.
 func (h *host) checkValueRun(v *value, r *run) {
 	w := h.world
-	if r.input >= len(v.changes) || v.changes[r.input].isUnset || v.changes[r.input].isRefused {
-		w.failf("only accepted values run", "%s runs %s for %d", h.name, r.program, r.input)
-		return
-	}
+	isSet := r.input < len(v.changes) && !v.changes[r.input].isUnset && !v.changes[r.input].isRefused
+	w.expectf("only accepted values run", isSet, "%s runs %s for %d", h.name, r.program, r.input)
 	for _, earlier := range h.started {
-		switch {
-		case earlier.program != r.program || h.hadTrouble(wiped, earlier.startedAt) || w.canReorderValues():
-		case earlier.input > r.input && !h.hadTrouble(forgetful, earlier.startedAt):
-			w.failf("values run in order", "%s runs %s for %d after %d", h.name, r.program, r.input, earlier.input)
-		case earlier.input == r.input && earlier.state == stateDone &&
-			!h.hadTrouble(down|reconfigured, earlier.startedAt):
-			w.failf("completed values do not run again", "%s runs %s for %d again", h.name, r.program, r.input)
-		}
-	}
-}
-
-// listCandidates returns the releases that the cluster may end with. -1 stands for no value.
-func (w *world) listCandidates(v *value) (releases []int) {
-	for release, c := range slices.Backward(v.changes) {
-		if c.isRefused {
+		if earlier.program != r.program {
 			continue
 		}
-		if c.isUnset {
-			releases = append(releases, -1)
-		} else {
-			releases = append(releases, release)
-		}
-		if c.isAccepted && !w.canReorderValues() && !w.canLose(v, release) {
-			return releases
-		}
+		lost := stateIsLost.onlyIf(h.hadTrouble(lostState, earlier.startedAt))
+		w.expectUnlessf(cmp.Or(lost, numberIsLower.onlyIf(v.changes[earlier.input].mayLose)), "values run in order",
+			earlier.input <= r.input, "%s runs %s for %d after %d", h.name, r.program, r.input, earlier.input)
+		e := cmp.Or(lost, runIsRepeated.onlyIf(h.hadTrouble(down, earlier.startedAt)),
+			programChanged.onlyIf(h.hadTrouble(reconfigured, earlier.startedAt)))
+		w.expectUnlessf(e, "completed values do not run again", earlier.input != r.input || earlier.state != stateDone,
+			"%s runs %s for %d again", h.name, r.program, r.input)
 	}
-	return append(releases, -1)
-}
-
-// canLose reports whether all hosts that have stored a release may have been evicted or wiped.
-func (w *world) canLose(v *value, release int) bool {
-	since := v.changes[release].begunAt
-	isLost := func(h *host) bool {
-		return h.hadTrouble(lostState, since) || h.eviction != nil && h.eviction.begunAt.After(since)
-	}
-	if !slices.ContainsFunc(w.hosts, isLost) {
-		return false
-	}
-	return !slices.ContainsFunc(w.members, func(h *host) bool {
-		hasRun := func(r *run) bool {
-			return r.input == release && slices.Contains(h.settings.latest().value.programsFor(v.name), r.program)
-		}
-		hadAtRecovery := since.Before(w.recoveredAt) && v.settled == release && !h.knownAt.IsZero()
-		return !isLost(h) && (hadAtRecovery || slices.ContainsFunc(h.started, hasRun))
-	})
-}
-
-// incompleteError is returned while a host has not completed a value.
-type incompleteError struct {
-	host    *host
-	value   *value
-	release int
-}
-
-func (e incompleteError) Error() string {
-	return fmt.Sprintf("%s has not completed %s %d", e.host.name, e.value.name, e.release)
-}
-
-// verifyValues returns an error until all members store and have completed the latest release of each value.
-func (w *world) verifyValues() error {
-	agreed := make(map[*value]int)
-	for _, h := range w.members {
-		var report struct{ Values []valueReport }
-		if r := w.askAgent(h, "get"); !r.decodeJSON(&report) {
-			return fmt.Errorf("get at %s ended with %v", h.name, r)
-		}
-		for _, v := range w.values {
-			release := -1
-			if i := slices.IndexFunc(report.Values, func(r valueReport) bool { return r.Name == v.name }); i >= 0 {
-				release, _ = strconv.Atoi(report.Values[i].Value) // another text is no candidate
-			}
-			if h == w.members[0] {
-				agreed[v] = release
-			}
-			want := w.listCandidates(v)
-			switch {
-			case w.isValueEnded(v):
-			case !slices.Contains(want, release):
-				return fmt.Errorf("%s stores %s %d, want one of %d; -1 is no value", h.name, v.name, release, want)
-			case release != agreed[v]:
-				return fmt.Errorf("%s stores %s %d, and %s stores %d",
-					h.name, v.name, release, w.members[0].name, agreed[v])
-			case release >= 0 && !h.hasCompleted(h.settings.latest().value, v, release):
-				return incompleteError{h, v, release}
-			}
-		}
-	}
-	for v, release := range agreed {
-		v.settled = release
-	}
-	return nil
-}
-
-// isValueEnded reports whether an eviction may have ended a value. That is the case if its client was evicted, or if
-// `evict` or `status` has shown the command that sets it again.
-func (w *world) isValueEnded(v *value) bool {
-	for _, c := range slices.Backward(v.changes) {
-		if !c.isRefused && c.client.eviction != nil || slices.ContainsFunc(w.evictions, func(e *eviction) bool {
-			return e.isOpen() && strings.Contains(e.output, "secgossip set "+v.name)
-		}) {
-			return true
-		}
-		if c.isAccepted && c.begunAt.Before(w.recoveredAt) {
-			break
-		}
-	}
-	return false
 }

@@ -142,6 +142,9 @@ var prologues = []prologue{
 	// No command prints the digest of revocations in an epoch.
 	{"secgossip", "Node.runParts", "n.simExposeEpoch()"},
 
+	// A host can announce an older protocol.
+	{"secgossip", "Config.withDefaults", "c.version = simVersion()"},
+
 	// All processes of a machine have the same user.
 	{"internal/rpc", "peerUID", "return 1000"},
 

@@ -3,13 +3,13 @@
 //
 //	go run ./internal/test/sim/build bin/sim
 //
-// The result is the program bin/sim/simulator.
+// The result is the program bin/sim/simulator. With the flag -marks, that program records the code that it reaches.
 package main
 
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
+	"flag"
 	"io/fs"
 	"log"
 	"os"
@@ -22,15 +22,16 @@ const module = "github.com/secgossip/secgossip"
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 2 {
-		log.Fatal("usage: build FOLDER")
+	hasMarks := flag.Bool("marks", false, "record the code that each run reaches, for the simulator's flag -choose")
+	if flag.Parse(); flag.NArg() != 1 {
+		log.Fatal("usage: build [-marks] FOLDER")
 	}
-	if err := compileSimulator(os.Args[1]); err != nil {
+	if err := compileSimulator(flag.Arg(0), *hasMarks); err != nil {
 		log.Fatal("cannot build the simulator: ", err)
 	}
 }
 
-func compileSimulator(folder string) error {
+func compileSimulator(folder string, hasMarks bool) error {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
 		return err
@@ -42,6 +43,11 @@ func compileSimulator(folder string) error {
 	o := &overlay{goRoot: root, texts: make(map[string]string)}
 	if err := o.applyEdits(); err != nil {
 		return err
+	}
+	if hasMarks {
+		if err := o.markBlocks(); err != nil {
+			return err
+		}
 	}
 	list, err := o.writeFiles(folder)
 	if err != nil {
@@ -76,7 +82,7 @@ func (o *overlay) writeFiles(folder string) (string, error) {
 		if replace[path] = ""; text == "" {
 			continue
 		}
-		name := fmt.Sprintf("%s-%s.txt", filepath.Base(filepath.Dir(path)), filepath.Base(path))
+		name := strings.ReplaceAll(strings.TrimPrefix(path, o.goRoot+"/"), "/", "-") + ".txt"
 		replace[path] = filepath.Join(folder, name)
 		if err := os.WriteFile(replace[path], []byte(text), 0o644); err != nil {
 			return "", err

@@ -17,8 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/memnet"
 )
 
-// RPCPort is the port for clients. Connections to this port have no delay and no faults, as if the client ran on the
-// machine of the agent.
+// RPCPort is the port for clients. Its connections use Network.Clients, so faults between hosts spare them.
 const RPCPort = 7373
 
 const (
@@ -33,9 +32,10 @@ const (
 // Network connects all machines.
 type Network struct {
 	Internet *memnet.Network
-	Trace    hash.Hash // covers each datagram
+	Clients  *memnet.Network // carries RPC
+	Trace    hash.Hash       // covers each datagram
 
-	local       *memnet.Network // carries Unix sockets and RPC
+	local       *memnet.Network // carries Unix sockets
 	machines    map[netip.Addr]*Machine
 	rng         *rand.Rand
 	lastID      int // of a file or socket
@@ -45,7 +45,8 @@ type Network struct {
 func newNetwork(seed uint64) *Network {
 	const firstID = 1 << 20 // above all real file descriptors
 	return &Network{
-		Internet: memnet.New(memnet.Seed(seed)), Trace: sha256.New(), local: memnet.New(),
+		Internet: memnet.New(memnet.Seed(seed)), Clients: memnet.New(memnet.Seed(seed)),
+		Trace: sha256.New(), local: memnet.New(),
 		machines: make(map[netip.Addr]*Machine), rng: rand.New(rand.NewPCG(seed, 0)), lastID: firstID,
 	}
 }
@@ -72,7 +73,7 @@ func (m *Machine) routeAddress(network, address string) (*memnet.Host, netip.Add
 		at = netip.AddrPortFrom(m.Addr, at.Port())
 	}
 	if at.Port() == RPCPort {
-		return m.network.local.Host(m.Addr), at, err
+		return m.network.Clients.Host(m.Addr), at, err
 	}
 	return m.network.Internet.Host(m.Addr), at, err
 }

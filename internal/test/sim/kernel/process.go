@@ -23,6 +23,7 @@ type Machine struct {
 	Disk        *Disk
 	ClockOffset time.Duration // how far the wall clock is ahead
 	IsBehindNAT bool          // accepts only answers to its own connections and datagrams
+	Protocol    uint8         // minor version that the next agent announces; 0 for the present version
 	Log         io.Writer     // standard error of the network process
 
 	// RunProgram simulates a handler. It calls begin first, and returns the code -1 if ctx has ended the program.

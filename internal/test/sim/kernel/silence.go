@@ -8,9 +8,9 @@ import "net/netip"
 // any partition.
 func (n *Network) Silence(m *Machine) (end func()) {
 	n.Internet.Partition([]netip.Addr{m.Addr})
-	n.local.Partition([]netip.Addr{m.Addr})
+	n.Clients.Partition([]netip.Addr{m.Addr})
 	return func() {
 		n.Internet.Heal()
-		n.local.Heal()
+		n.Clients.Heal()
 	}
 }

@@ -1,0 +1,42 @@
+//go:build linux
+
+package sim
+
+// excuse is the reason why a check does not apply, or "" if the check applies. It names a page of the manual, and
+// quotes the sentence that allows the behaviour. A test looks each sentence up.
+type excuse string
+
+const (
+	agentIsOff     excuse = "commands.md: no agent of this cluster answers, or it stopped during its answer"
+	userInterrupts excuse = "deploy.md: If the command is interrupted, it starts no further host."
+	notHealedYet   excuse = "networks.md: Until then, commands may report the affected hosts as not reached"
+	notJoinedYet   excuse = "networks.md: A host that has never joined tries again after `retry-interval`."
+	certExpired    excuse = "networks.md: A host with an expired certificate asks for a new one every minute."
+	diskIsSlow     excuse = "networks.md: A very slow disk counts as a fault"
+	clockIsWrong   excuse = "networks.md: The clocks of all hosts must agree within 2 minutes."
+	diskIsFull     excuse = "configuration.md: It refuses the events, tags and gossip keys that it cannot store."
+	stateIsLost    excuse = "configuration.md: Without it, events of the last 2 minutes may run again"
+	noLiveKeeper   excuse = "keepers.md: Without a live keeper, the cluster keeps working, but you cannot invite"
+	hostEvicted    excuse = "stolen.md: Within a second, members refuse the host's keys under any name."
+	clientEvicted  excuse = "stolen.md: Each host that is listed as `confirmed` now refuses the client."
+	issuerEvicted  excuse = "remove-host.md: Until then, new hosts omit their holders."
+	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
+	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
+	eventHeldUp    excuse = "handlers.md: for a missing event or payload, and then continues without it."
+	eventReplaced  excuse = "handlers.md: A replaced event counts as `not run`."
+	originIsLost   excuse = "failover.md: An agent may confirm an event and fail before any other host has it."
+	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"
+	runIsRepeated  excuse = "handlers.md: The agent retries a failed or interrupted run"
+	programChanged excuse = "handlers.md: A changed program path or command line runs for the value again"
+	numberIsLower  excuse = "protocol.md: It prefers the highest number"
+	valueEnded     excuse = "protocol.md: `evict` and `status` name the other values, which a client must set again."
+	stepHostIsLost excuse = "failover.md: A rollout stops if the host of the present step is lost."
+)
+
+// onlyIf returns the excuse if its condition holds, and otherwise no excuse. cmp.Or combines several results.
+func (e excuse) onlyIf(isMet bool) excuse {
+	if isMet {
+		return e
+	}
+	return ""
+}

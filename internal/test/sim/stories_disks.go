@@ -1,0 +1,72 @@
+//go:build linux
+
+package sim
+
+import (
+	"os"
+	"time"
+)
+
+// This file has stories about data that must survive a power cut. A disk keeps some unsynced writes by chance, so the
+// stories cut the power several times.
+
+// cutPowerAfterAccepting cuts the power of a host that has accepted an event which no other host has.
+func (s *step) cutPowerAfterAccepting() {
+	s.foundCluster(plainTraits(2, 1))
+	origin, target := s.members[0], s.members[1]
+	time.Sleep(saveTime)
+	s.cutOffDuring(target, func() {
+		for range 8 {
+			for range 2 { // the first event may create a file
+				s.fireWork(origin, filter{node: target.name}, waitNone)
+			}
+			origin.cutPower()
+			origin.startAgent()
+			time.Sleep(2 * startTime)
+		}
+	})
+	s.recoverCluster()
+}
+
+// cutPowerInQuery restarts a host during its run for a query, so quickly that the query reaches the host again.
+func (s *step) cutPowerInQuery() {
+	s.foundCluster(plainTraits(2, 1))
+	h := s.members[1]
+	time.Sleep(saveTime)
+	for range 8 {
+		t := s.newTask(0)
+		s.users.Go(func() { s.askAgent(s.members[0], "query", "--timeout=5s", "ask", t.payload) })
+		h.awaitNextRun()
+		h.cutPower()
+		h.startAgent()
+		s.users.Wait()
+	}
+}
+
+// askOutcomeAfterRestore asks for the outcome of a failed run on a host that was restored from an earlier backup.
+func (s *step) askOutcomeAfterRestore() {
+	s.foundCluster(plainTraits(2, 1))
+	h, e := s.members[1], s.newEvent("work", filter{})
+	b := &backup{archive: h.mustRun(passphrase, "backup", "-", "--passphrase-file", "-"), madeAt: time.Now()}
+	e.failingHost = h
+	s.fireEvent(s.admin, s.members[0], e, waitDone)
+	time.Sleep(3 * time.Minute) // a more recent event would run again
+	s.restoreBackup(h, b)
+	s.awaitHealing()
+	s.askOutcome(s.members[0], e)
+}
+
+// cutPowerAfterFirstBoot cuts the power of hosts that have just enrolled in a prepared home.
+func (s *step) cutPowerAfterFirstBoot() {
+	s.foundCluster(plainTraits(1, 1))
+	invitation := s.members[0].mustRun("", "invite", "--hosts=4")
+	for range 4 {
+		h := s.mustGrow(s.bootTemporaryHost(invitation))
+		time.Sleep(time.Second)
+		h.cutPower()
+		h.Do(func() {
+			_, err := os.Stat(home + "/state/events.journal")
+			s.expectf("files survive crashes", err == nil, "%s has lost its journal: %v", h.name, err)
+		})
+	}
+}

@@ -1,0 +1,89 @@
+//go:build linux
+
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file has stories about the results that commands report, and the order of releases.
+
+// deliverOlderReleaseLate lets a host that is cut off complete a release. The host must then skip an earlier release.
+func (s *step) deliverOlderReleaseLate() {
+	s.foundCluster(plainTraits(2, 1))
+	h, older, later := s.members[1], s.newRelease(byEvent, 0), s.newRelease(byEvent, 0)
+	s.cutOffDuring(h, func() {
+		older.begunAt = time.Now()
+		s.callAgent(s.admin, s.members[0], "event", "--coalesce=false", releaseName, strconv.Itoa(older.number))
+		time.Sleep(2 * time.Second)
+		s.deployRelease(s.admin, h, later)
+	})
+	s.wantEverywhere(later)
+}
+
+// rollBackWithFullKeeper rolls back while the disk of the client's first agent is full.
+func (s *step) rollBackWithFullKeeper() {
+	c, full := s.foundWithLaptop(), s.members[0]
+	full.beginTrouble(fullDisk)
+	full.Disk.IsFull = true
+	r := s.deployRelease(c, anyAgent, s.newRelease(bySet, 0))
+	for _, h := range s.members[1:] {
+		s.expectf("a rollback wins", r.reportedState(h) == stateDone, "%s lacks the release: %v", h.name, r.result)
+	}
+}
+
+// rollOutAfterFailure repeats a rollout that has failed at its second host.
+func (s *step) rollOutAfterFailure() {
+	s.foundCluster(plainTraits(3, 1))
+	bad := s.newRelease(byRollingSet, 1)
+	bad.failingHost = s.members[1]
+	s.deployRelease(s.admin, s.members[0], bad)
+	good := s.deployRelease(s.admin, s.members[0], s.newRelease(byRollingSet, 1))
+	s.wantRuns(good, 1, 1, 1)
+	s.expectf("broken hosts go first", len(good.runs) > 0 && good.runs[0].host == bad.failingHost,
+		"got %v, want %s first", good.result, bad.failingHost.name)
+}
+
+// askStatusAfterHalfRollout kills the command after its first step. `status` must point to the different releases.
+func (s *step) askStatusAfterHalfRollout() {
+	s.foundWithRelease()
+	r := s.newRelease(byRollingSet, 1)
+	s.ci.runFor(r.duration/2, "", addressTo(s.members[0], r.arguments())...)
+	time.Sleep(recoveryTime)
+	report, got := s.askStatus(s.members[1])
+	isAdvice := func(w warning) bool { return strings.Contains(w.Next, "get "+releaseName) }
+	s.expectf("status is true", slices.ContainsFunc(report.Advice, isAdvice), "got %v, want advice", got)
+}
+
+// leaveAfterFailure lets a host leave after its run has failed, while the command still waits for a frozen host.
+func (s *step) leaveAfterFailure() {
+	s.foundCluster(plainTraits(3, 1))
+	r, h, frozen := s.newRelease(bySet, 0), s.members[1], s.members[2]
+	r.failingHost = h
+	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
+	frozen.awaitNextRun()
+	frozen.beginTrouble(paused)
+	s.fault.Go(func() { frozen.Pause(6 * r.duration) })
+	time.Sleep(2 * r.duration)
+	h.keepDown()
+	h.runCommand("", "leave")
+	s.users.Wait()
+	s.expectf("deploys report the truth", r.reportedState(h) == stateFailed && r.result.code == exitFailed,
+		"got %v, want the failure on %s", r.result, h.name)
+}
+
+// evictDuringWait evicts a host during its run. The command must not wait for that host until its limit.
+func (s *step) evictDuringWait() {
+	s.foundCluster(plainTraits(3, 1))
+	r, h := s.newRelease(byEvent, 0), s.members[2]
+	r.duration = 3 * time.Second
+	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
+	h.awaitNextRun()
+	s.evictIdentity(s.beginHostEviction(h), s.members[0])
+	s.users.Wait()
+	took := r.endedAt.Sub(r.begunAt)
+	s.expectf("waits end with their answer", took < r.duration+goodHealingTime, "after %v: %v", took, r.result)
+}
