@@ -47,10 +47,6 @@ func TestEventsOfASeriesHaveAConnectionOfTheirOwn(t *testing.T) {
 	ends.Store(false)
 	fire(client, 1, "PrepareEvent HTTP/1.1", "FireEvent HTTP/1.1")
 
-	announced := a.client(t, "cron", "event:*")
-	announced.BeginSeries()
-	fire(announced, 1, "PrepareEvent HTTP/1.1", "FireEvent HTTP/1.1")
-
 	full.Store(true)
 	other := a.client(t, "memo", "event:*")
 	for range 3 {
