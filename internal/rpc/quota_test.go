@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -48,8 +49,12 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 	programs[1].Close()
 	<-a.disconnectCh
 	last, err := follow()
+	// The agent frees the slot only after the procedure has returned.
+	for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); {
+		last, err = follow()
+	}
 	if err != nil {
-		t.Errorf("when one has ended: %v", err)
+		t.Fatalf("when one has ended: %v", err)
 	}
 	programs = append(programs, last)
 	for _, program := range programs {
