@@ -10,13 +10,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // fillDisk makes writes to an open file of this process fail as on a full disk, until space is called.
-func fillDisk(t *testing.T, path string) (space func()) {
+func fillDisk(t *testing.T, path string) (space func()) { return divertFile(t, path, "/dev/full") }
+
+// divertFile replaces an open file of this process by a device, until restore is called.
+func divertFile(t *testing.T, path, device string) (restore func()) {
 	t.Helper()
 	for _, entry := range must(os.ReadDir("/proc/self/fd"))(t) {
 		if target, _ := os.Readlink("/proc/self/fd/" + entry.Name()); target != path {
@@ -24,7 +28,7 @@ func fillDisk(t *testing.T, path string) (space func()) {
 		}
 		fd := must(strconv.Atoi(entry.Name()))(t)
 		own := must(syscall.Dup(fd))(t)
-		full := must(os.OpenFile("/dev/full", os.O_WRONLY, 0))(t)
+		full := must(os.OpenFile(device, os.O_WRONLY, 0))(t)
 		defer full.Close()
 		put := func(from int) {
 			if err := syscall.Dup3(from, fd, syscall.O_CLOEXEC); err != nil {
@@ -199,5 +203,58 @@ func TestPayloadStaysWhileItsEventWaitsForTheDisk(t *testing.T) {
 			fire()
 		}
 		wantEventDigests(t, want, b)
+	})
+}
+
+// The device /dev/null accepts writes and refuses syncs, so a sync shows as an error of the journal.
+func TestOnlyTargetsSyncABuiltinQuery(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		for _, h := range []*host{a, b, d} {
+			defer divertFile(t, filepath.Join(h.state, persist.JournalFile), os.DevNull)()
+		}
+		c.client("memo", "event:*").ask(a, rpcauth.ValueQuery, func(r *rpcauth.QueryRequest) {
+			r.Payload, r.Nodes = []byte("deploy"), []string{b.name}
+		})
+		time.Sleep(time.Second)
+		for _, h := range []*host{a, b, d} {
+			if got, want := h.node.Info()["disk"][persist.JournalFile] != "", h == b; got != want {
+				t.Errorf("%s has synced its journal: %t, want %t", h.name, got, want)
+			}
+		}
+	})
+}
+
+func TestEachStartReservesSpaceForEventsInOneFile(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
+			t.Fatal(err)
+		}
+		c.settle()
+		for range 3 {
+			a.crash()
+			a.start()
+		}
+		logs := must(filepath.Glob(filepath.Join(a.state, events.LogFiles)))(t)
+		if size := must(os.Stat(logs[len(logs)-1]))(t).Size(); len(logs) != 2 || size < 64<<10 {
+			t.Errorf("got %d files, and %d bytes in the last, want 2 files and reserved space", len(logs), size)
+		}
+	})
+}
+
+func TestKeeperThatCannotWritePassesAValueToAnotherKeeper(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		b := c.host("b", pki.RoleKeeper).start()
+		b.join(a)
+		c.settle()
+		client, disk := c.client("ci", "event:*"), testDisk{c, a.state}
+		client.setValue(a, "deploy", "v2")
+		disk.fill()
+		defer disk.freeSpace()
+		client.setValue(a, "deploy", "v1")
+		c.settle()
+		c.wantValues("after the rollback", "deploy=v1", a, b)
 	})
 }

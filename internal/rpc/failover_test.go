@@ -320,3 +320,14 @@ func TestCallForOneHostRefusesAnEvictedAgent(t *testing.T) {
 		c.expectCalls(t, "b FireEvent")
 	})
 }
+
+func TestValueThatAKeeperCannotStoreGoesToTheNextAgent(t *testing.T) {
+	errFull := connect.NewError(connect.CodeFailedPrecondition, "no space left on device").WithRemote()
+	stubs := []stubAgent{{isKeeper: true, failures: map[string]error{"SetValue": errFull}}, {isKeeper: true}}
+	withStubs(t, stubs, func(t *testing.T, c *stubCluster) {
+		_, err := c.SetValue(t.Context(), new(secgossipv1.SetValueRequest))
+		if want := []string{"a SetValue", "b SetValue"}; err != nil || !slices.Equal(c.calls, want) {
+			t.Errorf("got the calls %q and %v, want %q and no error", c.calls, err, want)
+		}
+	})
+}

@@ -41,6 +41,7 @@ func (b *Bus) loadEvents() error {
 		b.logger.Warn("event log damaged: events that cannot be read are not delivered", slog.Any("error", err))
 	}
 	b.log.onWrite = func(err error) { b.config.WriteFailures.RecordResult(LogFiles, err) }
+	b.log.reserveSpace()
 	b.payloads.isNeeded = b.log.backlog.needsPayload
 	b.undeliveredEvents = content.unacknowledgedEvents
 	b.journal.Remember(content.validEntries) // the node may have crashed between the writes of log and journal

@@ -174,7 +174,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if (h.isForThisNode || query.Relay > 0) && !x.trackQuery(h) {
 		return errBusy
 	}
-	fresh, err := x.recordQuery(query)
+	fresh, err := x.recordQuery(query, h.isForThisNode)
 	if err != nil || !fresh {
 		x.forgetQuery(h)
 		return cmp.Or(err, errDuplicate)
@@ -189,15 +189,22 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	return nil
 }
 
-// recordQuery records a query in the journal, and reports whether it is new. If the write fails, it records a built-in
-// query only in memory, so that a host with a full disk still reports its rollback. A built-in query runs no handler,
-// so its replay after a restart changes nothing.
-func (x *Exchange) recordQuery(query Query) (bool, error) {
-	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
-	if isBuiltin := strings.HasPrefix(query.Name, "_"); err == nil || !isBuiltin || errors.Is(err, persist.ErrBusy) {
+// recordQuery records a query in the journal, and reports whether it is new. A built-in query runs no handler, so its
+// replay after a restart changes nothing. Therefore only its targets sync it. If the write fails, recordQuery records it
+// in memory, so that a host with a full disk still reports its rollback.
+func (x *Exchange) recordQuery(query Query, isTarget bool) (fresh bool, err error) {
+	isBuiltin, entries := strings.HasPrefix(query.Name, "_"), []persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}}
+	if isBuiltin && !isTarget {
+		var results []bool
+		results, err = x.journal.AcceptWithoutSync(entries, x.config.Now())
+		fresh = err == nil && results[0]
+	} else {
+		fresh, err = x.journal.Accept(query.ID, query.Expires, x.config.Now())
+	}
+	if err == nil || !isBuiltin || errors.Is(err, persist.ErrBusy) {
 		return fresh, err
 	}
-	x.journal.Remember([]persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}})
+	x.journal.Remember(entries)
 	return true, nil
 }
 

@@ -54,7 +54,10 @@ func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.Publi
 		return Result{}, fmt.Errorf("value: %w", persist.ErrNotYours)
 	}
 	if x.IsKeeper() {
-		return x.Accept(ctx, req)
+		// A bad release may have filled this disk. Another keeper can still store the rollback.
+		if result, err := x.Accept(ctx, req); !errors.Is(err, errWrite) || len(x.liveKeepers()) == 0 {
+			return result, err
+		}
 	}
 	return x.askKeepers(ctx, request, req)
 }

@@ -3,6 +3,7 @@ package values
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -138,6 +139,9 @@ func (s *Store) merge(items [][]byte, now time.Time) (result mergeResult) {
 	return result
 }
 
+// errWrite is returned if a keeper cannot write a value to its disk.
+var errWrite = errors.New("writing the value")
+
 // addOwnValue stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails,
 // or if the stored value of the name is not older. It returns the value that was stored before the call.
 func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) {
@@ -154,7 +158,7 @@ func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) 
 	}
 	s.archiveLocked(putValue(next, v))
 	if err := s.writeLocked(next); err != nil {
-		return former, false, fmt.Errorf("writing the value: %w", err)
+		return former, false, fmt.Errorf("%w: %w", errWrite, err)
 	}
 	s.byName = next
 	return former, true, nil
