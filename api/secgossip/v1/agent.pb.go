@@ -6710,6 +6710,8 @@ type ListValuesResponse struct {
 	Progress *ValueProgress `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The temporary hosts that have been absent for 10 minutes or longer. No wait includes them.
 	VanishedNodes []string `protobuf:"bytes,8,rep,name=vanished_nodes,json=vanishedNodes,proto3" json:"vanished_nodes,omitempty"`
+	// The keepers that store values and count as alive. Absent if the agent is older than this field.
+	LiveKeepers   *NodeNames `protobuf:"bytes,9,opt,name=live_keepers,json=liveKeepers,proto3,oneof" json:"live_keepers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6800,6 +6802,59 @@ func (x *ListValuesResponse) GetVanishedNodes() []string {
 	return nil
 }
 
+func (x *ListValuesResponse) GetLiveKeepers() *NodeNames {
+	if x != nil {
+		return x.LiveKeepers
+	}
+	return nil
+}
+
+// NodeNames is a list of nodes for a field whose absence differs from an empty list.
+type NodeNames struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of the nodes.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeNames) Reset() {
+	*x = NodeNames{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeNames) ProtoMessage() {}
+
+func (x *NodeNames) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeNames.ProtoReflect.Descriptor instead.
+func (*NodeNames) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *NodeNames) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // Value is a name with a text that all hosts store.
 type Value struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6823,7 +6878,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6835,7 +6890,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6848,7 +6903,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Value) GetName() string {
@@ -6930,6 +6985,11 @@ type ValueProgress struct {
 	Rollout *RolloutFacts `protobuf:"bytes,12,opt,name=rollout,proto3" json:"rollout,omitempty"`
 	// True if the state is "done" and the runs for the value have no notes. Set only in the answer to a held query.
 	NoNotes bool `protobuf:"varint,13,opt,name=no_notes,json=noNotes,proto3" json:"no_notes,omitempty"`
+	// True if a run for this name is active, or a retry of the value is queued. An agent without
+	// RolloutFacts.skips_older_events never sets it.
+	Active *bool `protobuf:"varint,14,opt,name=active,proto3,oneof" json:"active,omitempty"`
+	// The first 512 bytes of the input of that run.
+	ActiveText []byte `protobuf:"bytes,15,opt,name=active_text,json=activeText,proto3,oneof" json:"active_text,omitempty"`
 	// The active runs for this name, and the latest finished run of each handler. Set only if the query requests
 	// acknowledgements and names 1 to 8 hosts.
 	Runs []*RunOutput `protobuf:"bytes,20,rep,name=runs,proto3" json:"runs,omitempty"`
@@ -6942,7 +7002,7 @@ type ValueProgress struct {
 
 func (x *ValueProgress) Reset() {
 	*x = ValueProgress{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6954,7 +7014,7 @@ func (x *ValueProgress) String() string {
 func (*ValueProgress) ProtoMessage() {}
 
 func (x *ValueProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6967,7 +7027,7 @@ func (x *ValueProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueProgress.ProtoReflect.Descriptor instead.
 func (*ValueProgress) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{100}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ValueProgress) GetName() string {
@@ -7061,6 +7121,20 @@ func (x *ValueProgress) GetNoNotes() bool {
 	return false
 }
 
+func (x *ValueProgress) GetActive() bool {
+	if x != nil && x.Active != nil {
+		return *x.Active
+	}
+	return false
+}
+
+func (x *ValueProgress) GetActiveText() []byte {
+	if x != nil {
+		return x.ActiveText
+	}
+	return nil
+}
+
 func (x *ValueProgress) GetRuns() []*RunOutput {
 	if x != nil {
 		return x.Runs
@@ -7114,7 +7188,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7126,7 +7200,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7139,7 +7213,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RunOutput) GetId() string {
@@ -7266,14 +7340,16 @@ type PastRun struct {
 	// Why the run failed; empty if it has succeeded or is active.
 	Failure string `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The number of runs in this entry.
-	Count         uint32 `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	// The Lamport time of an event. All steps of a rollout have the same time. Absent for a value, and if it is unknown.
+	Ltime         *uint64 `protobuf:"varint,9,opt,name=ltime,proto3,oneof" json:"ltime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PastRun) Reset() {
 	*x = PastRun{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7285,7 +7361,7 @@ func (x *PastRun) String() string {
 func (*PastRun) ProtoMessage() {}
 
 func (x *PastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7298,7 +7374,7 @@ func (x *PastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
 func (*PastRun) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PastRun) GetId() string {
@@ -7357,6 +7433,13 @@ func (x *PastRun) GetCount() uint32 {
 	return 0
 }
 
+func (x *PastRun) GetLtime() uint64 {
+	if x != nil && x.Ltime != nil {
+		return *x.Ltime
+	}
+	return 0
+}
+
 // RolloutFacts holds the facts about one name on one host that a client checks between the steps of a rollout.
 type RolloutFacts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7368,14 +7451,20 @@ type RolloutFacts struct {
 	// Its handlers need not have begun. Set only if has_value_handler is true.
 	EventLtime uint64 `protobuf:"varint,3,opt,name=event_ltime,json=eventLtime,proto3" json:"event_ltime,omitempty"`
 	// The payload of that event.
-	EventText     []byte `protobuf:"bytes,4,opt,name=event_text,json=eventText,proto3" json:"event_text,omitempty"`
+	EventText []byte `protobuf:"bytes,4,opt,name=event_text,json=eventText,proto3" json:"event_text,omitempty"`
+	// True if a handler with set:NAME skips an event after it has completed another text with a higher Lamport time.
+	SkipsOlderEvents *bool `protobuf:"varint,5,opt,name=skips_older_events,json=skipsOlderEvents,proto3,oneof" json:"skips_older_events,omitempty"`
+	// Whether a handler matches events of this name. Absent if that is unknown.
+	HasEventHandler *bool `protobuf:"varint,6,opt,name=has_event_handler,json=hasEventHandler,proto3,oneof" json:"has_event_handler,omitempty"`
+	// Why a handler for events of this name cannot run. Absent if no such reason is known.
+	BlockedReason *string `protobuf:"bytes,7,opt,name=blocked_reason,json=blockedReason,proto3,oneof" json:"blocked_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RolloutFacts) Reset() {
 	*x = RolloutFacts{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7476,7 @@ func (x *RolloutFacts) String() string {
 func (*RolloutFacts) ProtoMessage() {}
 
 func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7400,7 +7489,7 @@ func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutFacts.ProtoReflect.Descriptor instead.
 func (*RolloutFacts) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RolloutFacts) GetHasValueHandler() bool {
@@ -7431,6 +7520,27 @@ func (x *RolloutFacts) GetEventText() []byte {
 	return nil
 }
 
+func (x *RolloutFacts) GetSkipsOlderEvents() bool {
+	if x != nil && x.SkipsOlderEvents != nil {
+		return *x.SkipsOlderEvents
+	}
+	return false
+}
+
+func (x *RolloutFacts) GetHasEventHandler() bool {
+	if x != nil && x.HasEventHandler != nil {
+		return *x.HasEventHandler
+	}
+	return false
+}
+
+func (x *RolloutFacts) GetBlockedReason() string {
+	if x != nil && x.BlockedReason != nil {
+		return *x.BlockedReason
+	}
+	return ""
+}
+
 // FollowChangesRequest selects the changes to report.
 type FollowChangesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7443,7 +7553,7 @@ type FollowChangesRequest struct {
 
 func (x *FollowChangesRequest) Reset() {
 	*x = FollowChangesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7455,7 +7565,7 @@ func (x *FollowChangesRequest) String() string {
 func (*FollowChangesRequest) ProtoMessage() {}
 
 func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7468,7 +7578,7 @@ func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesRequest.ProtoReflect.Descriptor instead.
 func (*FollowChangesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{104}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *FollowChangesRequest) GetValue() string {
@@ -7484,14 +7594,17 @@ type FollowChangesResponse struct {
 	// The members that have joined, returned or signed a new record, as they do at each start.
 	Started []string `protobuf:"bytes,1,rep,name=started,proto3" json:"started,omitempty"`
 	// The members that are no longer alive.
-	Absent        []string `protobuf:"bytes,2,rep,name=absent,proto3" json:"absent,omitempty"`
+	Absent []string `protobuf:"bytes,2,rep,name=absent,proto3" json:"absent,omitempty"`
+	// The members that are no longer expected back: they were evicted, have left for good or have vanished. The first
+	// message lists all such members. Older agents list none.
+	Gone          []string `protobuf:"bytes,3,rep,name=gone,proto3" json:"gone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FollowChangesResponse) Reset() {
 	*x = FollowChangesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7503,7 +7616,7 @@ func (x *FollowChangesResponse) String() string {
 func (*FollowChangesResponse) ProtoMessage() {}
 
 func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7516,7 +7629,7 @@ func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesResponse.ProtoReflect.Descriptor instead.
 func (*FollowChangesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{105}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *FollowChangesResponse) GetStarted() []string {
@@ -7529,6 +7642,13 @@ func (x *FollowChangesResponse) GetStarted() []string {
 func (x *FollowChangesResponse) GetAbsent() []string {
 	if x != nil {
 		return x.Absent
+	}
+	return nil
+}
+
+func (x *FollowChangesResponse) GetGone() []string {
+	if x != nil {
+		return x.Gone
 	}
 	return nil
 }
@@ -8014,7 +8134,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\volder_nodes\x18\x04 \x03(\tR\n" +
 	"olderNodes\"'\n" +
 	"\x11ListValuesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xc6\x02\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x98\x03\n" +
 	"\x12ListValuesResponse\x12+\n" +
 	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
 	"\volder_nodes\x18\x02 \x03(\tR\n" +
@@ -8024,7 +8144,11 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\bstarting\x18\x05 \x01(\bR\bstarting\x12\x12\n" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x127\n" +
 	"\bprogress\x18\a \x01(\v2\x1b.secgossip.v1.ValueProgressR\bprogress\x12%\n" +
-	"\x0evanished_nodes\x18\b \x03(\tR\rvanishedNodes\"\xbf\x01\n" +
+	"\x0evanished_nodes\x18\b \x03(\tR\rvanishedNodes\x12?\n" +
+	"\flive_keepers\x18\t \x01(\v2\x17.secgossip.v1.NodeNamesH\x00R\vliveKeepers\x88\x01\x01B\x0f\n" +
+	"\r_live_keepers\"!\n" +
+	"\tNodeNames\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xbf\x01\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -8032,7 +8156,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\xa7\x04\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\x85\x05\n" +
 	"\rValueProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -8048,9 +8172,14 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"failedText\x12\x1c\n" +
 	"\tovertaken\x18\v \x01(\bR\tovertaken\x124\n" +
 	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\x12\x19\n" +
-	"\bno_notes\x18\r \x01(\bR\anoNotes\x12+\n" +
+	"\bno_notes\x18\r \x01(\bR\anoNotes\x12\x1b\n" +
+	"\x06active\x18\x0e \x01(\bH\x00R\x06active\x88\x01\x01\x12$\n" +
+	"\vactive_text\x18\x0f \x01(\fH\x01R\n" +
+	"activeText\x88\x01\x01\x12+\n" +
 	"\x04runs\x18\x14 \x03(\v2\x17.secgossip.v1.RunOutputR\x04runs\x12/\n" +
-	"\ahistory\x18\x15 \x03(\v2\x15.secgossip.v1.PastRunR\ahistory\"\xa8\x03\n" +
+	"\ahistory\x18\x15 \x03(\v2\x15.secgossip.v1.PastRunR\ahistoryB\t\n" +
+	"\a_activeB\x0e\n" +
+	"\f_active_text\"\xa8\x03\n" +
 	"\tRunOutput\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\ahandler\x18\x02 \x01(\rR\ahandler\x120\n" +
@@ -8071,7 +8200,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"stderrSize\x12\x16\n" +
 	"\x06action\x18\r \x01(\tR\x06action\x12#\n" +
 	"\raction_output\x18\x0e \x01(\fR\factionOutput\x12\x14\n" +
-	"\x05notes\x18\x0f \x03(\tR\x05notes\"\xf1\x01\n" +
+	"\x05notes\x18\x0f \x03(\tR\x05notes\"\x96\x02\n" +
 	"\aPastRun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\bR\x05event\x12\x12\n" +
@@ -8080,19 +8209,28 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x05begin\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05begin\x12,\n" +
 	"\x03end\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x18\n" +
 	"\afailure\x18\a \x01(\tR\afailure\x12\x14\n" +
-	"\x05count\x18\b \x01(\rR\x05count\"\xa8\x01\n" +
+	"\x05count\x18\b \x01(\rR\x05count\x12\x19\n" +
+	"\x05ltime\x18\t \x01(\x04H\x00R\x05ltime\x88\x01\x01B\b\n" +
+	"\x06_ltime\"\xf8\x02\n" +
 	"\fRolloutFacts\x12*\n" +
 	"\x11has_value_handler\x18\x01 \x01(\bR\x0fhasValueHandler\x12,\n" +
 	"\x12lacks_event_filter\x18\x02 \x01(\bR\x10lacksEventFilter\x12\x1f\n" +
 	"\vevent_ltime\x18\x03 \x01(\x04R\n" +
 	"eventLtime\x12\x1d\n" +
 	"\n" +
-	"event_text\x18\x04 \x01(\fR\teventText\",\n" +
+	"event_text\x18\x04 \x01(\fR\teventText\x121\n" +
+	"\x12skips_older_events\x18\x05 \x01(\bH\x00R\x10skipsOlderEvents\x88\x01\x01\x12/\n" +
+	"\x11has_event_handler\x18\x06 \x01(\bH\x01R\x0fhasEventHandler\x88\x01\x01\x12*\n" +
+	"\x0eblocked_reason\x18\a \x01(\tH\x02R\rblockedReason\x88\x01\x01B\x15\n" +
+	"\x13_skips_older_eventsB\x14\n" +
+	"\x12_has_event_handlerB\x11\n" +
+	"\x0f_blocked_reason\",\n" +
 	"\x14FollowChangesRequest\x12\x14\n" +
-	"\x05value\x18\x01 \x01(\tR\x05value\"I\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\"]\n" +
 	"\x15FollowChangesResponse\x12\x18\n" +
 	"\astarted\x18\x01 \x03(\tR\astarted\x12\x16\n" +
-	"\x06absent\x18\x02 \x03(\tR\x06absent*y\n" +
+	"\x06absent\x18\x02 \x03(\tR\x06absent\x12\x12\n" +
+	"\x04gone\x18\x03 \x03(\tR\x04gone*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
@@ -8156,7 +8294,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -8258,47 +8396,48 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*SetValueResponse)(nil),          // 97: secgossip.v1.SetValueResponse
 	(*ListValuesRequest)(nil),         // 98: secgossip.v1.ListValuesRequest
 	(*ListValuesResponse)(nil),        // 99: secgossip.v1.ListValuesResponse
-	(*Value)(nil),                     // 100: secgossip.v1.Value
-	(*ValueProgress)(nil),             // 101: secgossip.v1.ValueProgress
-	(*RunOutput)(nil),                 // 102: secgossip.v1.RunOutput
-	(*PastRun)(nil),                   // 103: secgossip.v1.PastRun
-	(*RolloutFacts)(nil),              // 104: secgossip.v1.RolloutFacts
-	(*FollowChangesRequest)(nil),      // 105: secgossip.v1.FollowChangesRequest
-	(*FollowChangesResponse)(nil),     // 106: secgossip.v1.FollowChangesResponse
-	nil,                               // 107: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 108: secgossip.v1.Member.TagsEntry
-	nil,                               // 109: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 110: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 111: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 112: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 113: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 114: secgossip.v1.Problem.CommandsEntry
-	nil,                               // 115: secgossip.v1.FetchTrustResponse.KeepersEntry
-	(*timestamppb.Timestamp)(nil),     // 116: google.protobuf.Timestamp
+	(*NodeNames)(nil),                 // 100: secgossip.v1.NodeNames
+	(*Value)(nil),                     // 101: secgossip.v1.Value
+	(*ValueProgress)(nil),             // 102: secgossip.v1.ValueProgress
+	(*RunOutput)(nil),                 // 103: secgossip.v1.RunOutput
+	(*PastRun)(nil),                   // 104: secgossip.v1.PastRun
+	(*RolloutFacts)(nil),              // 105: secgossip.v1.RolloutFacts
+	(*FollowChangesRequest)(nil),      // 106: secgossip.v1.FollowChangesRequest
+	(*FollowChangesResponse)(nil),     // 107: secgossip.v1.FollowChangesResponse
+	nil,                               // 108: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 109: secgossip.v1.Member.TagsEntry
+	nil,                               // 110: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 111: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 112: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 113: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 114: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 115: secgossip.v1.Problem.CommandsEntry
+	nil,                               // 116: secgossip.v1.FetchTrustResponse.KeepersEntry
+	(*timestamppb.Timestamp)(nil),     // 117: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	107, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	108, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	116, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	116, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	117, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	117, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	108, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	109, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	116, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	109, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	117, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	110, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
 	42,  // 12: secgossip.v1.GetInfoResponse.missing_layers:type_name -> secgossip.v1.Layer
-	110, // 13: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	111, // 13: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 14: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	116, // 15: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	117, // 15: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 16: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 17: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 18: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 19: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	116, // 20: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	116, // 21: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	117, // 20: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	117, // 21: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 22: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 23: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 24: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -8310,131 +8449,132 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 30: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 31: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 32: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	116, // 33: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	117, // 33: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 34: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 35: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	116, // 36: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	116, // 37: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	116, // 38: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	116, // 39: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	117, // 36: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	117, // 37: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	117, // 38: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	117, // 39: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	41,  // 40: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 41: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
 	42,  // 42: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	116, // 43: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	117, // 43: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	45,  // 44: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	116, // 45: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	117, // 45: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	54,  // 46: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	54,  // 47: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 48: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	53,  // 49: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	111, // 50: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	112, // 50: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	59,  // 51: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	60,  // 52: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	61,  // 53: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	60,  // 54: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	116, // 55: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	117, // 55: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	67,  // 56: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	112, // 57: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	113, // 58: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	113, // 57: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	114, // 58: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	76,  // 59: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	84,  // 60: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
 	84,  // 61: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
-	116, // 62: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	117, // 62: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	91,  // 63: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	116, // 64: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	114, // 65: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	115, // 66: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
-	100, // 67: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	100, // 68: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	100, // 69: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	100, // 70: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	100, // 71: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	101, // 72: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	116, // 73: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	116, // 74: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 75: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	104, // 76: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	102, // 77: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
-	103, // 78: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
-	116, // 79: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
-	116, // 80: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
-	116, // 81: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
-	13,  // 82: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 83: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 84: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 85: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 86: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 87: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 88: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 89: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 90: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 91: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 92: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 93: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 94: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 95: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 96: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 97: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 98: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 99: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 100: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 101: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 102: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 103: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 104: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 105: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 106: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 107: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 108: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 109: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 110: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 111: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 112: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 113: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 114: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 115: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 116: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	105, // 117: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 118: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 119: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 120: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 121: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 122: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 123: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 124: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 125: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 126: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 127: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 128: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 129: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 130: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 131: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 132: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 133: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 134: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 135: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 136: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 137: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 138: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 139: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 140: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 141: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 142: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 143: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 144: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 145: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 146: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 147: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 148: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 149: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 150: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 151: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	106, // 152: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	118, // [118:153] is the sub-list for method output_type
-	83,  // [83:118] is the sub-list for method input_type
-	83,  // [83:83] is the sub-list for extension type_name
-	83,  // [83:83] is the sub-list for extension extendee
-	0,   // [0:83] is the sub-list for field type_name
+	117, // 64: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	115, // 65: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	116, // 66: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
+	101, // 67: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	101, // 68: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	101, // 69: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	101, // 70: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	101, // 71: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	102, // 72: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	100, // 73: secgossip.v1.ListValuesResponse.live_keepers:type_name -> secgossip.v1.NodeNames
+	117, // 74: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	117, // 75: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 76: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	105, // 77: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	103, // 78: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	104, // 79: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	117, // 80: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	117, // 81: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	117, // 82: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 83: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 84: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 85: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 86: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 87: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 88: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 89: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 90: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 91: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 92: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 93: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 94: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 95: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 96: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 97: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 98: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 99: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 100: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 101: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 102: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 103: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 104: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 105: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 106: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 107: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 108: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 109: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 110: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 111: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 112: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 113: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 114: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 115: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 116: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 117: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	106, // 118: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 119: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 120: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 121: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 122: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 123: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 124: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 125: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 126: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 127: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 128: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 129: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 130: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 131: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 132: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 133: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 134: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 135: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 136: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 137: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 138: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 139: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 140: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 141: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 142: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 143: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 144: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 145: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 146: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 147: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 148: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 149: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 150: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 151: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 152: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	107, // 153: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	119, // [119:154] is the sub-list for method output_type
+	84,  // [84:119] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -8449,13 +8589,17 @@ func file_secgossip_v1_agent_proto_init() {
 		(*EventRecord_Epoch)(nil),
 	}
 	file_secgossip_v1_agent_proto_msgTypes[42].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[98].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[101].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[103].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[104].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   115,
+			NumMessages:   116,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

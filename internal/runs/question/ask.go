@@ -1,0 +1,104 @@
+// Package question builds and parses the built-in queries about handlers: [Value], [Outcome] and [Runs].
+//
+// Older nodes reject a query with an unknown field. The options of these queries therefore travel in fields that have
+// another purpose, such as the timeout. This package gives the options names, for clients and for hosts. Section 5.6
+// of docs/delivery.md is the specification.
+package question
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/reply"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// defaultTimeout is how long hosts have to answer. A healthy host needs milliseconds.
+const defaultTimeout = 3 * time.Second
+
+// ErrUnsignable is returned by a Sender if the query is invalid or too large.
+var ErrUnsignable = errors.New("the query cannot be signed")
+
+// Question is a built-in query whose answers have the type A.
+type Question[A any] interface {
+	// Request returns the query to sign.
+	Request() rpcauth.QueryRequest
+
+	// ParseAnswer parses the answer of one host.
+	ParseAnswer(payload []byte) (A, error)
+}
+
+// Sender sends a query, and returns the targets that have not replied. It passes each verified reply to onReply, and
+// also the reason why a host that was reached has not answered. It must be safe for concurrent use.
+type Sender func(ctx context.Context, req rpcauth.QueryRequest, onReply func(reply.Reply)) (missing []string, err error)
+
+// Answers holds the result of a question.
+type Answers[A any] struct {
+	ByHost map[string]A
+	Silent []string // targets without a valid answer, sorted
+}
+
+// Ask sends a question, and waits until all live targets have answered or its timeout has passed. If the names of the
+// hosts do not fit into one query, it sends several. With an error, it returns the answers so far.
+func Ask[A any](ctx context.Context, send Sender, q Question[A]) (Answers[A], error) {
+	return AskUntil(ctx, send, q, func(string, A) bool { return false })
+}
+
+// AskUntil is like Ask, but returns as soon as isEnough returns true for an answer. Silent is incomplete then.
+func AskUntil[A any](ctx context.Context, send Sender, q Question[A], isEnough func(node string, answer A) bool) (
+	Answers[A], error,
+) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers, hasEnough := Answers[A]{ByHost: make(map[string]A)}, false
+	var mu sync.Mutex
+	missing, err := sendInParts(ctx, send, q.Request(), func(r reply.Reply) {
+		mu.Lock()
+		defer mu.Unlock()
+		if answer, isValid := ParseReply(q, r); !isValid {
+			answers.Silent = append(answers.Silent, r.Node)
+		} else if answers.ByHost[r.Node] = answer; isEnough(r.Node, answer) {
+			hasEnough = true
+			cancel()
+		}
+	})
+	silent := slices.DeleteFunc(append(answers.Silent, missing...), func(node string) bool {
+		_, hasAnswered := answers.ByHost[node]
+		return hasAnswered
+	})
+	answers.Silent = slices.Compact(slices.Sorted(slices.Values(silent)))
+	if hasEnough {
+		return answers, nil
+	}
+	return answers, err
+}
+
+// ParseReply returns the answer in a reply to q, or false if the reply has no valid answer.
+func ParseReply[A any](q Question[A], r reply.Reply) (answer A, isValid bool) {
+	if r.Kind != reply.Answer {
+		return answer, false
+	}
+	answer, err := q.ParseAnswer(r.Payload)
+	return answer, err == nil
+}
+
+// sendInParts sends a query. If the query is too large, it asks both halves of its hosts concurrently.
+func sendInParts(ctx context.Context, send Sender, req rpcauth.QueryRequest, onReply func(reply.Reply)) (
+	[]string, error,
+) {
+	missing, err := send(ctx, req, onReply)
+	if !errors.Is(err, ErrUnsignable) || len(req.Nodes) < 2 {
+		return missing, err
+	}
+	first, second := req, req
+	first.Nodes, second.Nodes = req.Nodes[:len(req.Nodes)/2], req.Nodes[len(req.Nodes)/2:]
+	var sending sync.WaitGroup
+	sending.Go(func() { missing, err = sendInParts(ctx, send, first, onReply) })
+	moreMissing, secondErr := sendInParts(ctx, send, second, onReply)
+	sending.Wait()
+	return append(missing, moreMissing...), cmp.Or(err, secondErr)
+}

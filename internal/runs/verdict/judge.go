@@ -1,0 +1,141 @@
+package verdict
+
+import (
+	"bytes"
+	"slices"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+)
+
+// OfEvent judges the handler counts of a host for an event.
+func OfEvent(o outcome.Outcome) Host {
+	switch {
+	case o.WaitingCount > 0 && max(o.Failures, o.MissedCount, o.DroppedCount, o.RemovedCount) > 0:
+		return OfState(Failing)
+	case o.WaitingCount > 0:
+		return OfState(Running)
+	case o.Failures > 0:
+		return OfState(Failed)
+	case o.MissedCount > 0 && o.Runs > 0:
+		return OfState(Interrupted)
+	case o.MissedCount > 0:
+		return OfState(Expired)
+	case o.DroppedCount > 0:
+		return OfState(Skipped)
+	case o.RemovedCount > 0:
+		return OfState(Removed)
+	case o.Runs == 0:
+		return OfState(NoRecord)
+	}
+	return OfState(Done)
+}
+
+// OfPastRun judges an entry in the history of a name.
+func OfPastRun(run *secgossipv1.PastRun) Host {
+	host := OfState(Done)
+	if run.GetFailure() != "" {
+		host = OfState(Failed)
+	} else if run.GetEnd() == nil {
+		host = OfState(Running)
+	}
+	host.Text, host.Reason = string(run.GetText()), run.GetFailure()
+	return host
+}
+
+// OfValue judges the answer of a host about a name. stored is the value of that name, or nil.
+func OfValue(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) Host {
+	activeText, isActive := findActiveRun(p, stored)
+	host := OfState(stateOfValue(p, stored, isActive && bytes.Equal(activeText, stored.GetText())))
+	host.Text = string(p.GetCompletedText())
+	switch {
+	case isActive:
+		host.Label, host.Text = WordRunning, string(activeText)
+	case p.GetFailure() != "":
+		host.Label, host.Text, host.Reason = WordFailed, string(p.GetFailedText()), p.GetFailure()
+	case host.State == Failed: // the handler cannot run, or the agent keeps no history
+		host.Text, host.Reason = string(stored.GetText()), p.GetReason()
+	case host.State == Refused:
+		host.Reason = p.GetReason()
+	case host.State == Running:
+		host.Label = WordWaiting
+	}
+	return host
+}
+
+// stateOfValue returns the state of the stored value on a host. isRunning is true during a run for its text.
+func stateOfValue(p *secgossipv1.ValueProgress, stored *secgossipv1.Value, isRunning bool) State {
+	text := p.GetCompletedText()
+	hasOtherText := len(text) > 0 && !bytes.Equal(text, stored.GetText())
+	switch word := p.GetState(); {
+	case stored.GetId() != "" && p.GetId() != stored.GetId():
+		return OtherValue
+	case word == WordNoHandler:
+		return NoHandler
+	case stored.GetId() == "" && len(text)+len(p.GetHistory()) == 0:
+		return NoRecord
+	case stored.GetId() == "":
+		return Done
+	case word == WordFailed && isRunning:
+		return Retrying
+	case word == WordFailed:
+		return Failed
+	case word == WordNotRun && p.GetOvertaken():
+		return Overtaken
+	case word == WordNotRun:
+		return Refused
+	case word == WordStarting:
+		return Starting
+	case word == WordRunning && p.GetReason() != "":
+		return Queued
+	case word != WordDone: // also a word of a later version
+		return Running
+	case isRunning && (hasOtherText || p.GetFailure() != ""): // an event restores the text of the value
+		return Running
+	case p.GetReason() != "": // the reason describes an active run for another text
+		return Replaced
+	case p.GetFailure() != "":
+		return Spoiled
+	case hasOtherText:
+		return Replaced
+	case len(text) == 0 && p.GetRollout() == nil:
+		return TextUnknown
+	}
+	return Done
+}
+
+// findActiveRun reports whether a run for the name is active, and returns its input if that is known. Older agents show
+// such a run only in their history or their state.
+func findActiveRun(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) (text []byte, isActive bool) {
+	switch history := p.GetHistory(); {
+	case p.GetActive() || p.GetRollout().GetSkipsOlderEvents():
+		return p.GetActiveText(), p.GetActive()
+	case len(history) > 0:
+		latest := history[len(history)-1]
+		return latest.GetText(), OfPastRun(latest).State == Running
+	case p.GetState() == WordRunning:
+		return stored.GetText(), p.GetReason() == "" && p.GetId() == stored.GetId()
+	}
+	return nil, p.GetState() == WordDone && p.GetReason() != ""
+}
+
+// OfSilence returns the state of a host that has not answered about a value. listed is the view of the client's agent.
+func OfSilence(node string, listed *secgossipv1.ListValuesResponse) State {
+	switch {
+	case slices.Contains(listed.GetOlderNodes(), node):
+		return TooOld
+	case slices.Contains(listed.GetAbsentNodes(), node):
+		return Off
+	}
+	return NoAnswer
+}
+
+// LacksValueHandler reports whether a host has answered that no handler has the filter set:NAME.
+func LacksValueHandler(p *secgossipv1.ValueProgress) bool { return p.GetState() == WordNoHandler }
+
+// LacksEventHandler reports whether a host has answered that no handler matches events of the name. Older agents and
+// Go programs never do.
+func LacksEventHandler(p *secgossipv1.ValueProgress) bool {
+	facts := p.GetRollout()
+	return facts != nil && facts.HasEventHandler != nil && !facts.GetHasEventHandler()
+}

@@ -1,0 +1,110 @@
+package verdict
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// ErrNoTarget is returned if the filters of an event or a query select no host.
+var ErrNoTarget = errors.New("no host matches the filters")
+
+// Command is a command whose exit code depends on the states of hosts.
+type Command int
+
+// The commands. Each is a column of the table.
+const (
+	Event   Command = iota // event --wait=done, and the steps of a rollout
+	Outcome                // handlers outcome
+	Set                    // set --wait
+	Get                    // get --wait
+
+	commandCount
+)
+
+// Exit is a class of exit codes. The highest class of any host applies.
+type Exit int
+
+// The classes of exit codes.
+const (
+	Success    Exit = iota // exit code 0
+	Incomplete             // exit code 5
+	Failure                // exit code 1
+)
+
+// complaint is the part of a command's error that concerns the hosts in some states.
+type complaint struct {
+	exit Exit
+	text string // {hosts} stands for the names of the hosts, and {text} for Subject.Text
+	hint problem.Fix
+}
+
+// complain returns a complaint. Each {} in hint stands for the next command.
+func complain(exit Exit, text, hint string, commands ...any) *complaint {
+	return &complaint{exit, text, problem.Do(hint, commands...)}
+}
+
+func (c complaint) asFailure() *complaint {
+	c.exit = Failure
+	return &c
+}
+
+// Subject describes an event or a value for messages. The caller escapes its texts.
+type Subject struct {
+	ID         string
+	Name, Text string      // only for a value
+	SetAgain   problem.Fix // command that sets the value again
+}
+
+// Summary is the result of a command on all hosts. Text and Hint are empty after a Success.
+type Summary struct {
+	Exit Exit
+	Text string
+	Hint problem.Fix
+}
+
+// Summarize returns the result of the command for the states of hosts, which are keyed by name.
+func (c Command) Summarize(about Subject, states map[string]State) (sum Summary) {
+	hosts := make(map[*complaint][]string)
+	for _, node := range slices.Sorted(maps.Keys(states)) {
+		if found := table[states[node]].complaints[c]; found != nil {
+			hosts[found] = append(hosts[found], node)
+		}
+	}
+	var texts []string
+	var hints []problem.Fix
+	for _, state := range slices.Sorted(maps.Values(states)) {
+		if found := table[state].complaints[c]; hosts[found] != nil {
+			fill := strings.NewReplacer("{hosts}", strings.Join(hosts[found], ", "), "{text}", about.Text)
+			texts, hints = append(texts, fill.Replace(found.text)), append(hints, c.Hint(about, state))
+			sum.Exit = max(sum.Exit, found.exit)
+			delete(hosts, found)
+		}
+	}
+	sum.Text, sum.Hint = strings.Join(texts, "; "), problem.Join("\n", slices.CompactFunc(hints, problem.Fix.Equal)...)
+	return sum
+}
+
+// Hint returns the advice of the command for a host in a state, or nil if the state needs none.
+func (c Command) Hint(about Subject, s State) problem.Fix {
+	if found := table[s].complaints[c]; found != nil {
+		return found.hint.With(about.ID, about.Name, about.SetAgain)
+	}
+	return nil
+}
+
+// Exit returns the class of the command's exit code for a host in a state.
+func (c Command) Exit(s State) Exit {
+	if found := table[s].complaints[c]; found != nil {
+		return found.exit
+	}
+	return Success
+}
+
+// ListHosts returns the sorted names of the hosts in a state.
+func ListHosts(states map[string]State, s State) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(states)), func(node string) bool { return states[node] != s })
+}

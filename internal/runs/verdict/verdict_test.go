@@ -1,0 +1,91 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+)
+
+// describe returns the word, the label and the exit codes of some commands.
+func describe(h Host, commands ...Command) string {
+	text := h.State.Word() + ", " + h.Label
+	for _, c := range commands {
+		exit := c.Summarize(Subject{}, map[string]State{"a": h.State}).Exit
+		text += fmt.Sprint(", ", map[Exit]int{Success: 0, Failure: 1, Incomplete: 5}[exit])
+	}
+	return text
+}
+
+func TestEachStateHasWordsAndOnlyHarmlessStatesSucceed(t *testing.T) {
+	for s := Done; s < stateCount; s++ {
+		isHarmless := slices.Contains([]State{Done, NoHandler, NoRecord, NotStarted}, s)
+		if r := table[s]; r.word == "" || r.label == "" || isHarmless != (r.complaints == complaints{}) {
+			t.Errorf("state %d has the row %+v, want a word, a label, and a complaint unless it is harmless", s, r)
+		}
+	}
+}
+
+func TestCommandsKeepTheirWordsAndExitCodesForAnEvent(t *testing.T) {
+	for counts, want := range map[outcome.Outcome]string{ // event, top, exit codes of event and handlers outcome
+		{}:                                      "unknown, unknown, 0, 0",
+		{Runs: 2}:                               "done, done, 0, 0",
+		{Runs: 1, WaitingCount: 1}:              "running, running, 5, 5",
+		{Runs: 1, Failures: 1}:                  "failed, failed, 1, 1",
+		{Runs: 1, Failures: 1, WaitingCount: 1}: "running, failed, 5, 1",
+		{Runs: 1, DroppedCount: 1}:              "not run, failed, 1, 1",
+		{RemovedCount: 1}:                       "not run, failed, 1, 1",
+		{Runs: 1, MissedCount: 1}:               "restarted, failed, 5, 1",
+		{MissedCount: 1}:                        "not received, failed, 5, 1",
+	} {
+		if got := describe(OfEvent(counts), Event, Outcome); got != want {
+			t.Errorf("%+v: got %q, want %q", counts, got, want)
+		}
+	}
+	if got := OfEvent(outcome.Outcome{Runs: 1, MissedCount: 1}).Reason; !strings.HasPrefix(got, "interrupted") {
+		t.Errorf("the reason for an interrupted run is %q, want that it was interrupted", got)
+	}
+}
+
+func TestCommandsKeepTheirWordsAndExitCodesForAValue(t *testing.T) {
+	v1, v2, yes := []byte("v1"), []byte("v2"), new(true)
+	older, present := new(secgossipv1.RolloutFacts), &secgossipv1.RolloutFacts{SkipsOlderEvents: yes}
+	for answer, want := range map[*secgossipv1.ValueProgress]string{ // set and get, top, exit codes of set and get
+		{State: "done", CompletedText: v1}:                           "done, done, 0, 0",
+		{State: "done", Rollout: older}:                              "done, done, 0, 0",
+		{State: "done"}:                                              "done, out of sync, 0, 1",
+		{State: "done", CompletedText: v2}:                           "done, out of sync, 0, 1",
+		{State: "done", CompletedText: v1, Reason: "v2 is active"}:   "done, running, 0, 1",
+		{State: "done", Failure: "exit code 1"}:                      "done, failed, 0, 1",
+		{State: "done", Failure: "x", Active: yes, ActiveText: v1}:   "running, running, 5, 5",
+		{State: "failed", Reason: "cannot run"}:                      "failed, failed, 1, 1",
+		{State: "failed", Failure: "x", Active: yes, ActiveText: v1}: "failed, running, 1, 1",
+		{State: "not run"}:                                           "not run, not run, 1, 1",
+		{State: "not run", Overtaken: true}:                          "not run, out of sync, 1, 1",
+		{State: "running", Rollout: older}:                           "running, running, 5, 5",
+		{State: "running", Rollout: present}:                         "running, waiting, 5, 5",
+		{State: "running", Reason: "waits"}:                          "running, waiting, 5, 5",
+		{State: "starting"}:                                          "starting, waiting, 5, 5",
+		{State: "no handler"}:                                        "no handler, no handler, 0, 0",
+		{State: "done", Id: "other"}:                                 "other value, waiting, 5, 5",
+		{State: "a word of a later version"}:                         "running, waiting, 5, 5",
+	} {
+		answer.Id = cmp.Or(answer.Id, "1")
+		if got := describe(OfValue(answer, &secgossipv1.Value{Id: "1", Text: v1}), Set, Get); got != want {
+			t.Errorf("%v: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
+func TestTextOfAValueIsNoTemplate(t *testing.T) {
+	about := Subject{Text: "{hosts} %s", SetAgain: problem.Here("secgossip set x '{1}{}'")}
+	got := Get.Summarize(about, map[string]State{"b": Replaced, "a": Spoiled, "c": Done})
+	if got.Text != "a later event has replaced {hosts} %s on a, b" || !strings.HasSuffix(got.Hint.String(), "'{1}{}'`") {
+		t.Errorf("got %q and %q, want the unchanged texts", got.Text, got.Hint)
+	}
+}
