@@ -43,8 +43,9 @@ func (o *runOrder) setHandlers(all []*worker) {
 	o.changeCond.Broadcast()
 }
 
-// awaitTurn waits until no handler that conflicts with w is running or has an earlier event pending. It
-// returns false if ctx ends first. Otherwise the caller must call endTurn after the run.
+// awaitTurn waits until no handler that conflicts with w is running or has an earlier event pending. Runs for the
+// name of a value also wait for each other, because the last text must win. awaitTurn returns false if ctx ends first.
+// Otherwise the caller must call endTurn after the run.
 func (o *runOrder) awaitTurn(ctx context.Context, w *worker, e Event) bool {
 	if e.Kind == KindQuery {
 		return ctx.Err() == nil
@@ -52,6 +53,9 @@ func (o *runOrder) awaitTurn(ctx context.Context, w *worker, e Event) bool {
 	defer context.AfterFunc(ctx, o.wakeWaiting)()
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	for ctx.Err() == nil && w.servesValue(e) && w.queue.hasEarlierOfName(e) {
+		o.changeCond.Wait()
+	}
 	addCount(o.waiterCounts, w, 1)
 	defer addCount(o.waiterCounts, w, -1)
 	for ctx.Err() == nil && slices.ContainsFunc(o.conflicts[w], func(rival *worker) bool {

@@ -19,15 +19,15 @@ type queue struct {
 	onDrop     func(Event)   // called for each dropped event; may be nil
 	inProgress *atomic.Int64 // number of events that were taken and not yet finished
 
-	mu             sync.Mutex
-	events         []queuedEvent // queued events, oldest first
-	takenSequences []uint64      // sequence numbers of the events in progress
-	payloadBytes   int           // total size of the queued payloads
-	memoryBytes    int           // size of the queued payloads that are in memory
-	dropCount      uint64
-	droppedAt      time.Time // time of the latest drop
-	isOverflowing  bool
-	readyCh        chan struct{} // holds a token when the queue may not be empty
+	mu            sync.Mutex
+	events        []queuedEvent // queued events, oldest first
+	takenEvents   []Event       // events in progress, in the order of the queue
+	payloadBytes  int           // total size of the queued payloads
+	memoryBytes   int           // size of the queued payloads that are in memory
+	dropCount     uint64
+	droppedAt     time.Time // time of the latest drop
+	isOverflowing bool
+	readyCh       chan struct{} // holds a token when the queue may not be empty
 }
 
 // queuedEvent is an entry of a queue.
@@ -163,7 +163,7 @@ func (q *queue) takeOldest() (Event, bool) {
 			}
 		}
 		q.inProgress.Add(1)
-		q.takenSequences = append(q.takenSequences, next.event.sequence)
+		q.takenEvents = append(q.takenEvents, next.event)
 		return next.event, true
 	}
 	return Event{}, false
@@ -174,9 +174,19 @@ func (q *queue) finishEvent(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inProgress.Add(-1)
-	if i := slices.Index(q.takenSequences, e.sequence); i >= 0 {
-		q.takenSequences = slices.Delete(q.takenSequences, i, i+1)
+	if i := slices.IndexFunc(q.takenEvents, func(taken Event) bool { return taken.sequence == e.sequence }); i >= 0 {
+		q.takenEvents = slices.Delete(q.takenEvents, i, i+1)
 	}
+}
+
+// hasEarlierOfName reports whether a user event or a value with the name of e is in progress and was taken before e.
+func (q *queue) hasEarlierOfName(e Event) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	i := slices.IndexFunc(q.takenEvents, func(taken Event) bool {
+		return taken.isEventOrValue() && taken.Name == e.Name
+	})
+	return i >= 0 && q.takenEvents[i].sequence != e.sequence
 }
 
 // earliestSequence returns the lowest sequence number of the events that are queued or in progress, excluding
@@ -184,9 +194,9 @@ func (q *queue) finishEvent(e Event) {
 func (q *queue) earliestSequence() (turn uint64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, taken := range q.takenSequences {
-		if taken > 0 && (!ok || taken < turn) {
-			turn, ok = taken, true
+	for _, taken := range q.takenEvents {
+		if taken.sequence > 0 && (!ok || taken.sequence < turn) {
+			turn, ok = taken.sequence, true
 		}
 	}
 	for i := 0; !ok && i < len(q.events); i++ { // needed only if no older event is in progress

@@ -24,8 +24,8 @@ import (
 const KindValue Kind = "set"
 
 // ErrSuperseded is passed to Config.OnDrop if a handler skips an outdated event or value. A later value
-// outdates both. A later event outdates a value once the handler has completed that event. With
-// Settings.Cancel, a later event outdates both at once.
+// outdates both. Once the handler has completed a later event, that event outdates a value, and an event with
+// another text. With Settings.Cancel, a later event outdates both at once.
 var ErrSuperseded = fmt.Errorf("not run: %w", errors.New("a later value has replaced it"))
 
 // ValueProgress is the progress of all handlers of a Runner with one value.
@@ -48,6 +48,11 @@ type ValueProgress struct {
 	// run succeeded. FailedText holds the first 512 bytes of the input of the failed run.
 	LastFailure string
 	FailedText  []byte
+
+	// IsActive reports whether a run for a value or an event of this name is active, or a retry of the value is queued.
+	// ActiveText holds the first 512 bytes of its input.
+	IsActive   bool
+	ActiveText []byte
 }
 
 // valueSchedule holds the current values of a Runner.
@@ -74,8 +79,17 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, w := range r.matchingLocked(value) {
+		active := w.active.listRuns() // read before the progress, so that no ending run is missed
 		p, wanted := w.values.Progress(value.Name), w.identifyValue(value)
 		sum.Handlers++
+		if p.IsBusy && p.Failure != "" && p.CurrentValue == wanted && w.currentProblem() == "" {
+			sum.IsActive, sum.ActiveText = true, value.payloadPrefix()
+		}
+		for _, run := range active {
+			if e := run.event; e.Name == value.Name && (e.Kind == KindUser || e.Kind == KindValue && p.IsBusy) {
+				sum.IsActive, sum.ActiveText = true, e.payloadPrefix()
+			}
+		}
 		isCompleted := p.HasCompleted(wanted) || p.IsCompletedByEvent(wanted, value.Payload, time.Now())
 		if p.FailedRun != nil {
 			sum.LastFailure, sum.FailedText = p.FailedRun.Reason, p.FailedRun.Text
@@ -85,7 +99,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 			sum.OtherRun = cmp.Or(sum.OtherRun, w.describeLaterRun(value))
 		} else if p.IsOvertaken(wanted, time.Now()) {
 			sum.LaterText = p.LaterEvent.Text
-		} else if problem := w.currentProblem(); problem != "" {
+		} else if problem := w.currentProblem(); problem != "" && len(active) == 0 {
 			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
 		} else if p.CurrentValue.ID == wanted.ID && p.CurrentValue.Program == wanted.Program && p.Failure != "" {
 			sum.Failure, sum.NextRun = p.Failure, p.NextRun
@@ -200,7 +214,7 @@ func (r *Runner) retryValues(changes Changes) {
 }
 
 // isSuperseded reports whether a queued run must be skipped. That is the case if its value is no longer current or
-// was overtaken by an event, or if its event is older than the value with the same name.
+// was overtaken by an event, or if its event is older than the value or a completed text of the same name.
 func (w *worker) isSuperseded(e Event) bool {
 	switch e.Kind {
 	case KindValue:
@@ -208,10 +222,15 @@ func (w *worker) isSuperseded(e Event) bool {
 		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listCurrentValues(), isSame) ||
 			w.values.Progress(e.Name).IsOvertaken(w.identifyValue(e), time.Now())
 	case KindUser:
-		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) &&
-			w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
+		return w.servesValue(e) && (w.values.IsSuperseded(e.Name, e.LTime, time.Now()) ||
+			w.values.Progress(e.Name).HasLaterText(e.LTime, e.Payload, time.Now()))
 	}
 	return false
+}
+
+// servesValue reports whether e is a value or a user event for whose name the handler has the filter set:NAME.
+func (w *worker) servesValue(e Event) bool {
+	return e.isEventOrValue() && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
 }
 
 // noteValueResult records the result of a run for a value, or for a user event if the handler also serves values of
@@ -226,8 +245,8 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 			w.values.NoteFailedRun(e.Name, e.Payload, failure)
 		}
 		w.endValueRun(e, failure)
-	case e.Kind == KindUser && result.Started && w.spec.Matches(Event{Kind: KindValue, Name: e.Name}):
-		w.values.NoteEvent(e.Name, w.spec.Program, e.LTime, e.Payload, failure)
+	case e.Kind == KindUser && result.Started && w.servesValue(e):
+		w.values.NoteEvent(e.Name, w.spec.Program, e.LTime, e.Payload, failure, time.Now())
 		w.schedule.wakeUp()
 	default:
 		return

@@ -8,9 +8,6 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
-// eventSaveDelay is the delay before the start of a run for an event is saved. A shorter run is saved only at its end.
-const eventSaveDelay = 250 * time.Millisecond
-
 // ValueHistory returns the last 20 runs for a name, oldest first. It includes runs for events if their handler also
 // serves values of that name. The history survives restarts in Config.ValuesFile.
 func (r *Runner) ValueHistory(name string) (runs []reconcile.Run) {
@@ -27,26 +24,23 @@ func (r *Runner) ValueHistory(name string) (runs []reconcile.Run) {
 
 // recordAttempt adds a run that is about to start to the history. The caller passes the result to finish.
 //
-// For a value, it saves the history before the program starts. Otherwise a release that crashes its host
-// would run again at once after each reboot. A failed write does not prevent the run, because a rollback must
-// also work on a full disk.
+// It saves the history before the program starts, because a release may crash its host. Otherwise a value would run
+// again at once after each reboot, and the host would report the earlier text after an event. A failed write does not
+// prevent the run, because a rollback must also work on a full disk.
 func (w *worker) recordAttempt(r *Runner, e Event) (finish func(Result)) {
-	if !e.isEventOrValue() || !w.spec.Matches(Event{Kind: KindValue, Name: e.Name}) {
+	if !w.servesValue(e) {
 		return func(Result) {}
 	}
 	w.values.BeginRun(reconcile.Run{
 		Value: w.identifyValue(e), IsEvent: e.Kind == KindUser, Text: e.Payload, Client: e.Principal, Begin: time.Now(),
 	})
-	stopSaving := func() bool { return false }
-	if e.Kind == KindValue {
-		r.saveValues()
-	} else {
-		stopSaving = time.AfterFunc(eventSaveDelay, w.schedule.requestSave).Stop
-	}
+	r.saveValues()
 	return func(result Result) {
-		stopSaving()
 		if e.Kind == KindUser || !w.wasStoppedWithAgent(result) {
 			w.values.FinishRun(e.Name, e.EventID, result.formatFailure(), time.Now())
+		}
+		if !result.Started {
+			w.schedule.requestSave() // otherwise a restart would report an interrupted run
 		}
 	}
 }

@@ -120,9 +120,9 @@ func (t *Tracker) progressLocked(name string) *Progress {
 
 func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
 
-// isPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead
+// IsPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead
 // ahead of now.
-func isPlausiblyNewer(number, other uint64, now time.Time) bool {
+func IsPlausiblyNewer(number, other uint64, now time.Time) bool {
 	return number > other && number <= uint64(now.Add(maxClockLead).UnixMilli())
 }
 
@@ -136,7 +136,7 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	switch {
 	case p.IsBusy || p.HasCompleted(present) || p.IsOvertaken(present, now):
 		return false, time.Time{}
-	case isPlausiblyNewer(p.Number, present.Number, now):
+	case IsPlausiblyNewer(p.Number, present.Number, now):
 		p.Failure = "this host has completed a later value"
 		return false, time.Time{}
 	case now.Before(p.NextRun):
@@ -176,7 +176,7 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
-	return p != nil && (isPlausiblyNewer(p.Number, ltime, now) || isPlausiblyNewer(p.CurrentValue.Number, ltime, now))
+	return p != nil && (IsPlausiblyNewer(p.Number, ltime, now) || IsPlausiblyNewer(p.CurrentValue.Number, ltime, now))
 }
 
 // NoteFailedRun records that a run for a value or an event of this name has started and failed.

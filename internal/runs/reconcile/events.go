@@ -8,7 +8,8 @@ import (
 // One handler usually serves both the events and the value of a name. On each host, a completed event
 // overrides all earlier values if its payload is a valid value text. The retry of a value therefore cannot
 // undo a rollback that an event has made. A rollout also runs only once per host, although it fires events
-// and then stores a value with an earlier number.
+// and then stores a value with an earlier number. Such an event also overrides earlier events with another text, so
+// that the step of a rollout cannot undo a rollback.
 
 // Event is an event with 1 to MaxText bytes of payload for which a run has succeeded.
 type Event struct {
@@ -21,7 +22,14 @@ func IsText(payload []byte) bool { return len(payload) > 0 && len(payload) <= Ma
 
 // IsOvertaken reports whether the program of v has succeeded for a later event. The handler must not run for v then.
 func (p Progress) IsOvertaken(v Value, now time.Time) bool {
-	return p.Program == v.Program && isPlausiblyNewer(p.LaterEvent.LTime, v.Number, now)
+	return p.Program == v.Program && IsPlausiblyNewer(p.LaterEvent.LTime, v.Number, now)
+}
+
+// HasLaterText reports whether a run has succeeded for another text with a higher Lamport time than an event. The
+// handler must not run for that event then.
+func (p Progress) HasLaterText(ltime uint64, payload []byte, now time.Time) bool {
+	return IsText(payload) && IsPlausiblyNewer(p.LaterEvent.LTime, ltime, now) &&
+		!slices.Equal(p.LaterEvent.Text, payload)
 }
 
 // IsCompletedByEvent reports whether the program of v has succeeded for a later event with the same text as v.
@@ -38,7 +46,7 @@ func (t *Tracker) CompleteByEvent(present Value, text []byte, now time.Time) boo
 	if p.HasCompleted(present) || !p.IsCompletedByEvent(present, text, now) {
 		return false
 	}
-	if isPlausiblyNewer(p.Number, present.Number, now) {
+	if IsPlausiblyNewer(p.Number, present.Number, now) {
 		present.Number = p.Number // a value with a lower number must not run later
 	}
 	p.Value = present
@@ -46,7 +54,7 @@ func (t *Tracker) CompleteByEvent(present Value, text []byte, now time.Time) boo
 }
 
 // NoteEvent records that program has run for an event. An empty failure means that the run succeeded.
-func (t *Tracker) NoteEvent(name, program string, ltime uint64, payload []byte, failure string) {
+func (t *Tracker) NoteEvent(name, program string, ltime uint64, payload []byte, failure string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(name)
@@ -58,7 +66,8 @@ func (t *Tracker) NoteEvent(name, program string, ltime uint64, payload []byte, 
 		return
 	}
 	p.Text, p.FailedRun = copyText(payload), nil
-	if IsText(payload) {
+	// An earlier event with the same text may run, but must not let the events in between run afterwards.
+	if IsText(payload) && !IsPlausiblyNewer(p.LaterEvent.LTime, ltime, now) {
 		p.LaterEvent = Event{LTime: ltime, Text: p.Text}
 	}
 }

@@ -30,12 +30,37 @@ func TestOnlyALaterSuccessfulEventWithATextEndsTheRetriesOfAValue(t *testing.T) 
 		wantClaim(t, &tracker, release(0), now, true)
 		tracker.EndRun(release(0), nil, "exit code 1", now)
 		for _, r := range c.runs {
-			tracker.NoteEvent("deploy", r.program, release(r.time).Number, []byte(r.payload), r.failure)
+			tracker.NoteEvent("deploy", r.program, release(r.time).Number, []byte(r.payload), r.failure, now)
 		}
 		if got, _ := tracker.ClaimRun(release(0), now.Add(time.Hour)); got != c.isRetried {
 			t.Errorf("after %s, the value is retried: got %v, want %v", name, got, c.isRetried)
 		}
 		tracker.EndRun(release(0), nil, "exit code 1", now)
 		wantClaim(t, &tracker, release(3), now, true) // no event blocks a later value
+	}
+}
+
+func TestCompletedTextOutdatesOnlyEarlierEventsWithAnotherText(t *testing.T) {
+	var before, tracker Tracker
+	before.NoteEvent("deploy", "", release(5).Number, []byte("good"), "", now)
+	before.NoteEvent("deploy", "", release(1).Number, []byte("good"), "", now) // must not lower the time
+	before.NoteEvent("deploy", "", release(9).Number, []byte("worse"), "exit code 1", now)
+	tracker.Restore(before.Records())
+	for _, c := range []struct {
+		time      int
+		payload   string
+		isSkipped bool
+	}{
+		{4, "bad", true}, {5, "bad", false}, {6, "bad", false},
+		{4, "good", false}, {4, "", false}, {4, strings.Repeat("x", MaxText+1), false},
+	} {
+		got := tracker.Progress("deploy").HasLaterText(release(c.time).Number, []byte(c.payload), now)
+		if got != c.isSkipped {
+			t.Errorf("%.9q at %d is skipped: got %t, want %t", c.payload, c.time, got, c.isSkipped)
+		}
+	}
+	tracker.NoteEvent("deploy", "", release(48*3600*1000).Number, []byte("from a wrong clock"), "", now)
+	if tracker.Progress("deploy").HasLaterText(release(10).Number, []byte("next"), now) {
+		t.Error("an event from a wrong clock blocks the next event, want a run")
 	}
 }

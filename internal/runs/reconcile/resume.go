@@ -27,7 +27,7 @@ func (t *Tracker) Resume(now time.Time) (hasChanged bool) {
 			hasChanged = true
 			t.FinishRun(run.Name, run.ID, interruptedReason, now)
 			if run.IsEvent {
-				t.NoteEvent(run.Name, run.Program, run.Number, run.Text, interruptedReason)
+				t.NoteEvent(run.Name, run.Program, run.Number, run.Text, interruptedReason, now)
 			} else {
 				t.noteInterruptedValue(run, now)
 			}
