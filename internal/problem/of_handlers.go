@@ -42,10 +42,9 @@ var (
 			Here("secgossip handlers runs")),
 	})
 	HandlerFailedForValue = HandlerFailed.withWording(Declaration{
-		Fix: Do("{} shows its output; after a failed rollout, go back with {}; "+
-			"otherwise fire the event again after you have fixed the cause. "+
-			"A successful run ends this warning, which otherwise lasts a day",
-			Here("secgossip handlers runs"), Here("secgossip set --wait {3} EARLIER-TEXT")),
+		Fix: Do("{} shows its output, and {} the text on each host; after a failed rollout, go back with {}; "+
+			"otherwise fire the event again after you have fixed the cause. A successful run ends this warning",
+			Here("secgossip handlers runs"), Here("secgossip get {3}"), Here(RollbackCommand("{3}"))),
 	})
 	HandlerChanged = declare(Declaration{
 		Code: "handler-changed", Severity: Advice, Kind: Handlers,
@@ -58,7 +57,8 @@ var (
 		Text: "{1} may not have done all of its work for {2}",
 		Cause: "it exited with 0 although it was refused something or left work to a background job, " +
 			"or the agent ended during the run",
-		Fix: Do("{} names what was refused, and the setting that allows it; then fire the event again",
+		Fix: Do("{} shows whether the run was cut short, or names what was refused, and the setting that allows it; "+
+			"then fire the event again",
 			Here("secgossip handlers runs")),
 	})
 )
@@ -95,6 +95,19 @@ var (
 		Cause: "a handler for the value has failed or cannot run",
 		Fix: Do("{} shows the output. The agent repeats the run by itself, and at once after {}",
 			Here("secgossip handlers runs"), Here("secgossip reload")),
+	})
+	ValueSpoiled = ValueFailed.withWording(Declaration{
+		Text:  "value {1} may be half replaced: the run failed for a later event ({2})",
+		Cause: "the step of a rollout or another event has failed or was interrupted, and the agent does not repeat it",
+		Fix: Do("{} shows the text on each host; go back with {}, or deploy again",
+			Here("secgossip get {1}"), Here(RollbackCommand("{1}"))),
+	})
+	ValueReplaced = declare(Declaration{
+		Code: "value-replaced", Severity: Advice, Kind: Handlers,
+		Text:  "value {1} differs from the text of the latest run",
+		Cause: "a rollout is under way or has stopped, or an event has tried another text",
+		Fix: Do("{} shows the text on each host; if no rollout or trial is under way, set the right text",
+			Here("secgossip get {1}")),
 	})
 	ValueNotRun = declare(Declaration{
 		Code: "value-not-run", Severity: Warning, Kind: Handlers,
@@ -133,3 +146,6 @@ var (
 		Text: "the values of this host differ from those of other members: it lacks the latest value {1}",
 	})
 )
+
+// RollbackCommand returns the command that goes back to an earlier text of a value, with a placeholder for that text.
+func RollbackCommand(name string) string { return "secgossip set --wait " + name + " EARLIER-TEXT" }

@@ -1,6 +1,9 @@
 package link
 
-import secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+import (
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+)
 
 // This file declares the calls of the network process and their results. Results contain messages of the API, which
 // clients receive unchanged. A new field of a handler or a run is therefore only declared in agent.proto.
@@ -83,6 +86,12 @@ type RunsRequest struct {
 }
 
 func (r *RunsRequest) isValid() bool { return r.Limit <= MaxRuns && len(r.EventID) <= MaxName }
+
+// BlockedRequest asks whether an event waits only for handlers that cannot run.
+type BlockedRequest struct {
+	returns[bool]
+	Event outcome.ID
+}
 
 // OutputRequest carries a signed rpcauth.ValueQuery. The runner verifies the query, and returns the latest runs for its
 // name with the output that its client may read.

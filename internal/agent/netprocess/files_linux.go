@@ -13,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
@@ -49,7 +50,7 @@ func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder 
 		serve = llsyscall.AccessFSMakeSock | llsyscall.AccessFSRemoveFile
 	)
 	home, dir := homeAndStatePaths(order)
-	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := disk.MakeFolder(dir.State()); err != nil {
 		return err
 	}
 	dirs, files := systemPaths(home, order.SwitchUser)

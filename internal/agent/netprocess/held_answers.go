@@ -4,33 +4,50 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
+	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// awaitAnswerDue delays the answer to a built-in query while the handlers that it asks about are busy. Only
-// queries that match outcome.IsHeldQuery wait. awaitAnswerDue returns false if the query ends or the agent
-// stops first.
+// blockedInterval is the pause between two tests whether the handlers for an awaited event can run. A handler that
+// recovers before the first test ends no wait.
+const blockedInterval = time.Second
+
+// requestOf returns the parts of a query that package question parses.
+func requestOf(q secgossip.Query) rpcauth.QueryRequest {
+	return rpcauth.QueryRequest{
+		Name: q.Name, Payload: q.Payload, Nodes: q.Nodes, LTime: q.LTime, Timeout: q.Timeout, Ack: q.Ack,
+	}
+}
+
+// awaitAnswerDue delays the answer to a held query while the handlers that it asks about are busy. It returns false
+// if the query ends or the agent stops first.
 func (p *process) awaitAnswerDue(q secgossip.Query) bool {
 	node := p.runner.answers.Load().Node.Load()
-	if node == nil || !outcome.IsHeldQuery(q.Name, q.Timeout) {
+	if node == nil {
 		return true
 	}
 	var holder *await.Holder
 	var state func() reply.Kind
 	switch q.Name {
 	case rpcauth.OutcomeQuery:
-		holder, state = p.runner.heldOutcomes, func() reply.Kind { return p.runner.outcomeState(q.Payload) }
+		if event, isHeld := question.ParseHeldOutcome(requestOf(q)); isHeld {
+			holder, state = p.runner.heldOutcomes, p.runner.watchOutcome(event)
+		}
 	case rpcauth.ValueQuery:
-		holder, state = p.runner.heldValues, func() reply.Kind { return p.runner.valueState(node, q) }
-	default:
+		if asked := question.ParseValue(requestOf(q)); asked.HoldUntil > 0 {
+			holder, state = p.runner.heldValues, func() reply.Kind { return p.runner.valueState(node, asked) }
+		}
+	}
+	if holder == nil {
 		return true
 	}
 	ctx, cancel := context.WithDeadline(p.ctx, q.Deadline)
@@ -40,47 +57,43 @@ func (p *process) awaitAnswerDue(q secgossip.Query) bool {
 	})
 }
 
-// outcomeState returns reply.Running while handlers have not finished the first event in question, which is a
-// list of event IDs. Otherwise it returns reply.Answer.
-func (r *runnerClient) outcomeState(question []byte) reply.Kind {
-	if len(question) >= len(outcome.ID{}) && r.outcomes.Lookup(outcome.ID(question)).WaitingCount > 0 {
+// watchOutcome returns a function that returns the state of the handlers for an event. That is reply.Running until
+// they have ended, and then reply.Answer. It is reply.Busy whenever a test finds that they cannot run.
+func (r *runnerClient) watchOutcome(event outcome.ID) func() reply.Kind {
+	testedAt := time.Now()
+	return func() reply.Kind {
+		if !verdict.OfEvent(r.outcomes.Lookup(event)).State.IsPending() {
+			return reply.Answer
+		}
+		if time.Since(testedAt) >= blockedInterval {
+			testedAt = time.Now()
+			if isBlocked, _ := callWithLargeResult(r, &link.BlockedRequest{Event: event}); isBlocked {
+				return reply.Busy
+			}
+		}
 		return reply.Running
 	}
-	return reply.Answer
 }
 
-// valueState returns the state of the handlers for the value in q. That is reply.Busy before they can start,
-// reply.Running until they have ended, and then reply.Answer. q.LTime holds the number of the awaited value.
-func (r *runnerClient) valueState(node *secgossip.Node, q secgossip.Query) reply.Kind {
-	value, _ := node.Value(string(q.Payload))
-	if value.Number < q.LTime {
+// valueState returns the state of the handlers for an awaited value. That is reply.Busy before they can start,
+// reply.Running until they have ended, and then reply.Answer.
+func (r *runnerClient) valueState(node *secgossip.Node, asked question.Value) reply.Kind {
+	value, _ := node.Value(asked.Name)
+	if value.Number < asked.HoldUntil {
 		return reply.Busy
 	}
 	status, err := callWithLargeResult(r, &link.StatusRequest{Scope: link.ScopeValues})
 	if err != nil {
 		return reply.Answer
 	}
-	for _, progress := range status.Values {
-		if progress.GetName() != value.Name || progress.GetId() != hex.EncodeToString(value.ID[:]) {
-			continue
-		}
-		switch progress.GetState() {
-		case reconcile.StateStarting:
-			return reply.Busy
-		case reconcile.StateRunning:
-			return reply.Running
-		}
-		return reply.Answer
+	stored := &secgossipv1.Value{Id: hex.EncodeToString(value.ID[:]), Text: value.Text}
+	switch state := verdict.OfValue(findProgress(&status, asked.Name), stored).State; {
+	case state == verdict.Starting, state == verdict.OtherValue: // the runner may not have the value yet
+		return reply.Busy
+	case state.IsPending():
+		return reply.Running
 	}
-	return reply.Busy // the runner has not received the value yet
-}
-
-// answerOutcomeQuery answers rpcauth.OutcomeQuery.
-func (r *runnerClient) answerOutcomeQuery(q secgossip.Query) ([]byte, error) {
-	if outcome.IsHeldQuery(q.Name, q.Timeout) {
-		return r.outcomes.AnswerHeld(q.Payload)
-	}
-	return r.outcomes.Answer(q.Payload)
+	return reply.Answer
 }
 
 // hasNoNotes reports whether the client of q would find no notes and no failure in the runs for a value.

@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -137,10 +138,10 @@ func (o *observer) Query(q secgossip.Query) {
 
 // answerBuiltinQuery answers a built-in query in the background. It returns false for all other queries.
 func (p *process) answerBuiltinQuery(q secgossip.Query) bool {
-	var answer func(question []byte) ([]byte, error)
+	var answer func(payload []byte) ([]byte, error)
 	switch q.Name {
 	case rpcauth.OutcomeQuery:
-		answer = func([]byte) ([]byte, error) { return p.runner.answerOutcomeQuery(q) }
+		answer = func([]byte) ([]byte, error) { return question.AnswerOutcome(requestOf(q), &p.runner.outcomes) }
 	case rpcauth.WitnessQuery:
 		answer = p.audits.witnessedHeads
 	case rpcauth.RootQuery:
@@ -148,7 +149,7 @@ func (p *process) answerBuiltinQuery(q secgossip.Query) bool {
 	case rpcauth.ValueQuery:
 		answer = func([]byte) ([]byte, error) { return p.runner.answerValueQuery(q) }
 	case rpcauth.RunsQuery:
-		answer = func(question []byte) ([]byte, error) { return service.AnswerRunsQuery(p.runner, question) }
+		answer = func(payload []byte) ([]byte, error) { return service.AnswerRunsQuery(p.runner, payload) }
 	default:
 		return false
 	}

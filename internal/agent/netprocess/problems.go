@@ -69,7 +69,9 @@ func (p *process) localProblems() []problem.Problem {
 	for _, run := range status.LateRuns {
 		all = append(all, problem.EventLate.New(run.Name, run.EventID))
 	}
-	all = append(all, valueProblems(status)...)
+	if node := p.runner.answers.Load().Node.Load(); node != nil {
+		all = append(all, valueProblems(status, node)...)
+	}
 	all = append(all, p.closedInvitationProblems()...)
 	switch {
 	case status.HasRoot:

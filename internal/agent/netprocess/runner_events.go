@@ -66,10 +66,11 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 }
 
 // noteMissed records that an event expired before its handlers could begin. It reports whether a handler may
-// have matched the event.
+// have missed the event. After a crash, the node also passes events whose handlers had begun.
 func (r *runnerClient) noteMissed(e secgossip.Event) bool {
 	r.outcomes.Acknowledge(e.Key())
-	if !r.wantsEvent(e.Name) {
+	known := r.outcomes.Lookup(e.ID)
+	if !r.wantsEvent(e.Name) || known.HasBegun || known.Runs > 0 && known.WaitingCount == 0 {
 		return false
 	}
 	r.outcomes.Change(e.ID, func(o *outcome.Outcome) { o.MissedCount = 1 })

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // maxUnusedFileProblems limits the problems about unused files, because all problems of a host share one packet.
@@ -47,7 +47,7 @@ func explainMissingHandler(progress *secgossipv1.ValueProgress, report *link.Rep
 	}
 	all := specOfFilters(filters)
 	if progress.GetState() == "" && !all.Matches(value) { // the value has not arrived yet
-		progress.State = reconcile.StateNoHandler
+		progress.State = verdict.WordNoHandler
 	}
 	for _, filter := range all.Filters {
 		if slices.Contains([]handler.Kind{event.Kind, value.Kind}, filter.Kind) && filter.Name != event.Name {

@@ -9,8 +9,10 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -50,24 +52,23 @@ func (l *latestEvents) lookUp(name string) reconcile.Event {
 	return l.byName[name]
 }
 
-// answerValueQuery answers rpcauth.ValueQuery. If q.Ack is set, the answer also contains the run history or,
-// for a query to a few named hosts, the output of the runs. Ack serves as this flag because older members
-// would not forward a query with a new field.
+// answerValueQuery answers a question.Value.
 func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
-	if outcome.IsHeldQuery(q.Name, q.Timeout) && !q.Ack {
+	asked := question.ParseValue(requestOf(q))
+	if asked.HoldUntil > 0 && asked.Detail == 0 {
 		// A completed value needs no list of unused files.
-		progress, err := r.readProgress(string(q.Payload), link.ScopeHandlers)
-		if err == nil && progress.GetState() == reconcile.StateDone {
+		progress, err := r.readProgress(asked.Name, link.ScopeHandlers)
+		if err == nil && progress.GetState() == verdict.WordDone {
 			progress.NoNotes = r.hasNoNotes(q, progress.GetId())
 			return proto.Marshal(progress)
 		}
 	}
-	progress, err := r.readProgress(string(q.Payload), link.ScopeAll)
+	progress, err := r.readProgress(asked.Name, link.ScopeAll)
 	switch {
-	case err != nil || !q.Ack:
-	case len(q.Nodes) == 0:
-		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: string(q.Payload)})
-	case len(q.Nodes) <= reconcile.MaxOutputHosts:
+	case err != nil:
+	case asked.Detail == question.History:
+		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: asked.Name})
+	case asked.Detail == question.Output:
 		progress.Runs, err = callWithLargeResult(r, &link.OutputRequest{Raw: q.Raw})
 	}
 	if err != nil {
@@ -91,24 +92,34 @@ func (r *runnerClient) readProgress(name string, scope link.StatusScope) (*secgo
 	if err != nil {
 		return nil, err
 	}
-	progress := &secgossipv1.ValueProgress{Name: name}
-	for _, value := range status.Values {
-		if value.GetName() == name {
-			progress = value
-		}
-	}
+	progress := findProgress(&status, name)
 	explainMissingHandler(progress, &status)
-	facts := new(secgossipv1.RolloutFacts)
+	facts := &secgossipv1.RolloutFacts{SkipsOlderEvents: new(true), HasEventHandler: new(false)}
 	for _, h := range status.Handlers {
 		spec := specOfFilters(h.Record.GetFilters())
+		matchesEvent := spec.Matches(handler.Event{Kind: handler.KindUser, Name: name})
+		if matchesEvent {
+			facts.HasEventHandler = new(true)
+		}
+		if matchesEvent && h.Problem != nil && h.Problem.Code == problem.HandlerCannotRun.Code {
+			facts.BlockedReason = new(link.TruncateText(h.Problem.Text, link.MaxName))
+		}
 		if spec.Matches(handler.Event{Kind: handler.KindValue, Name: name}) {
 			latest := r.latestEvents.lookUp(name)
 			facts.HasValueHandler, facts.EventLtime, facts.EventText = true, latest.LTime, latest.Text
-			if !spec.Matches(handler.Event{Kind: handler.KindUser, Name: name}) {
-				facts.LacksEventFilter = true
-			}
+			facts.LacksEventFilter = facts.LacksEventFilter || !matchesEvent
 		}
 	}
 	progress.Rollout = facts
 	return progress, nil
+}
+
+// findProgress returns the entry of a report for a name, or an entry without a state.
+func findProgress(report *link.Report, name string) *secgossipv1.ValueProgress {
+	for _, progress := range report.Values {
+		if progress.GetName() == name {
+			return progress
+		}
+	}
+	return &secgossipv1.ValueProgress{Name: name}
 }

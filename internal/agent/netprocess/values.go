@@ -3,14 +3,16 @@ package netprocess
 import (
 	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -55,22 +57,40 @@ func (p *process) forwardValues() {
 	}
 }
 
-// valueProblems returns a problem for each value that a handler of this host has not completed. Other hosts show these
-// problems, too, so they do not contain the text of the value.
-func valueProblems(report *link.Report) (all []problem.Problem) {
+// valueProblems returns a problem for each stored value that this host does not run. Other hosts show these problems,
+// too, so they do not contain the text of the value.
+func valueProblems(report *link.Report, node *secgossip.Node) (all []problem.Problem) {
 	for _, record := range report.Values {
-		switch name, state := record.GetName(), record.GetState(); {
-		case state == reconcile.StateFailed:
-			all = append(all, problem.ValueFailed.New(name, record.GetReason()))
-		case state == reconcile.StateNotRun && record.GetOvertaken():
+		name, reason := record.GetName(), record.GetReason()
+		stored, _ := node.Value(name)
+		switch host := verdict.OfValue(record, &secgossipv1.Value{Id: record.GetId(), Text: stored.Text}); host.State {
+		case verdict.Failed, verdict.Retrying:
+			all = append(all, problem.ValueFailed.New(name, reason))
+		case verdict.Overtaken:
 			all = append(all, problem.ValueOvertaken.New(name))
-		case state == reconcile.StateNotRun:
-			all = append(all, problem.ValueNotRun.New(name, record.GetReason()))
-		case state == reconcile.StateStarting:
+		case verdict.Refused:
+			all = append(all, problem.ValueNotRun.New(name, reason))
+		case verdict.Starting:
 			all = append(all, problem.ValueStarting.New(name))
-		case state == reconcile.StateRunning:
+		case verdict.Running, verdict.Queued:
 			all = append(all, problem.ValueRunning.New(name))
+		case verdict.Replaced:
+			all = append(all, problem.ValueReplaced.New(name))
+		case verdict.Spoiled:
+			if host.Text != "" && !hasFailureWarning(report, name) {
+				all = append(all, problem.ValueSpoiled.New(name, host.Reason))
+			}
 		}
 	}
 	return all
+}
+
+// hasFailureWarning reports whether handlerProblems warns of a failed event with the name of a value. That warning
+// omits interrupted runs, and ends after a day.
+func hasFailureWarning(report *link.Report, name string) bool {
+	isWarning := func(f link.Failure) bool { return f.Event == "user:"+name && f.Reason != "" && !f.IsOutdated }
+	return slices.ContainsFunc(report.Handlers, func(h link.Handler) bool {
+		return h.Problem == nil && slices.Contains(h.Record.GetFilters(), "set:"+name) &&
+			slices.ContainsFunc(h.Failures, isWarning)
+	})
 }

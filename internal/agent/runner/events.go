@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -210,4 +212,21 @@ func (r *Runner) runEpochEvent(m *link.Epoch) error {
 		SelfTags: r.tags,
 	})
 	return nil
+}
+
+// isEventBlocked reports whether an event waits only for handlers that cannot run.
+func (r *Runner) isEventBlocked(_ context.Context, m *link.BlockedRequest) (bool, error) {
+	r.progress.mu.Lock()
+	event := handler.Event{Kind: handler.KindUser, Name: r.progress.activeEvents[m.Event].name}
+	r.progress.mu.Unlock()
+	var blocked uint32
+	for _, s := range r.handlers.Stats() {
+		// The problem of a repaired handler lasts until its first run has ended.
+		if p := link.NewError(s.Problem); p != nil && p.Code == problem.HandlerCannotRun.Code && s.Running == 0 &&
+			s.Spec.Matches(event) {
+			blocked++
+		}
+	}
+	waiting := r.progress.outcomes.Lookup(m.Event).WaitingCount
+	return waiting > 0 && blocked >= waiting, nil
 }

@@ -58,10 +58,14 @@ func cutTail(output handler.Output) (tail []byte, size uint64) {
 // listHistory returns the past runs for a name, oldest first.
 func (r *Runner) listHistory(_ context.Context, m *link.HistoryRequest) (list []*secgossipv1.PastRun, _ error) {
 	for _, run := range r.handlers.ValueHistory(m.Name) {
-		list = append(list, &secgossipv1.PastRun{
+		past := &secgossipv1.PastRun{
 			Id: run.ID, Event: run.IsEvent, Text: run.Text, Principal: run.Client, Count: uint32(run.Count),
 			Begin: timestamp(run.Begin), End: timestamp(run.End), Failure: link.TruncateText(run.Failure, link.MaxName),
-		})
+		}
+		if run.IsEvent {
+			past.Ltime = new(run.Number)
+		}
+		list = append(list, past)
 	}
 	return list, nil
 }

@@ -52,6 +52,7 @@ type interruption struct {
 
 // activeEvent describes an event whose handlers have not ended.
 type activeEvent struct {
+	name     string
 	handlers uint32 // number of matching handlers; 0 if the event was not dispatched since the restart
 	hasBegun bool   // all handlers have begun, so the network process may have discarded the event
 }
@@ -67,7 +68,7 @@ func (p *progress) setActiveLocked(id outcome.ID, e activeEvent) {
 func (p *progress) noteBegun(e handler.Event) {
 	if id, ok := parseEventID(e.EventID); ok && p.outcomes.Lookup(id).WaitingCount > 0 {
 		p.changeOutcome(e, func(id outcome.ID, _ *outcome.Outcome) {
-			p.setActiveLocked(id, activeEvent{p.activeEvents[id].handlers, true})
+			p.setActiveLocked(id, activeEvent{e.Name, p.activeEvents[id].handlers, true})
 		})
 	}
 	p.noteHandlersBegun(e.Number)
@@ -193,6 +194,7 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 			p.interruptions[stored.id] = interruption{stored.value.WaitingCount, stored}
 			p.setActiveLocked(stored.id, activeEvent{hasBegun: stored.hasBegun})
 		}
+		stored.value.HasBegun = stored.hasBegun
 		outcomes = append(outcomes, link.Outcome{Event: stored.id, Now: stored.value})
 	}
 	return sendProgress(l, outcomes, nil)
@@ -240,7 +242,7 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 			o.WaitingCount += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
 			active := p.activeEvents[id]
-			p.setActiveLocked(id, activeEvent{max(active.handlers, uint32(handlers)), active.hasBegun})
+			p.setActiveLocked(id, activeEvent{e.Name, max(active.handlers, uint32(handlers)), active.hasBegun})
 		})
 	}
 }

@@ -9,7 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -87,20 +87,20 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 		shown := newProgressRecord(v.event, p)
 		switch {
 		case p.Handlers == 0:
-			shown.State = reconcile.StateNoHandler
+			shown.State = verdict.WordNoHandler
 		case p.Completed == p.Handlers:
-			shown.State, shown.Reason = reconcile.StateDone, p.OtherRun
+			shown.State, shown.Reason = verdict.WordDone, p.OtherRun
 		case len(p.LaterText) > 0:
-			shown.State, shown.Overtaken = reconcile.StateNotRun, true
+			shown.State, shown.Overtaken = verdict.WordNotRun, true
 			shown.Reason = fmt.Sprintf("a later event has run for %s", p.LaterText)
 		case v.refusal != "":
-			shown.State, shown.Reason = reconcile.StateNotRun, v.refusal
+			shown.State, shown.Reason = verdict.WordNotRun, v.refusal
 		case !r.values.message.IsCurrent:
-			shown.State = reconcile.StateStarting
+			shown.State = verdict.WordStarting
 		case p.Failure != "":
-			shown.State, shown.Reason, shown.NextRun = reconcile.StateFailed, p.Failure, timestamp(p.NextRun)
+			shown.State, shown.Reason, shown.NextRun = verdict.WordFailed, p.Failure, timestamp(p.NextRun)
 		default:
-			shown.State, shown.Reason = reconcile.StateRunning, p.OtherRun
+			shown.State, shown.Reason = verdict.WordRunning, p.OtherRun
 		}
 		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
 		all = append(all, shown)
@@ -119,5 +119,6 @@ func newProgressRecord(value handler.Event, p handler.ValueProgress) *secgossipv
 	return &secgossipv1.ValueProgress{
 		Name: link.TruncateText(value.Name, link.MaxName), Id: value.EventID, CompletedText: p.Text,
 		Failure: link.TruncateText(p.LastFailure, link.MaxName), FailedText: p.FailedText,
+		Active: new(p.IsActive), ActiveText: p.ActiveText,
 	}
 }

@@ -48,11 +48,21 @@ func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChan
 	defer context.AfterFunc(s.Context, cancel)()
 	var sequences map[string]uint64
 	var valueID [16]byte
+	isGone := make(map[string]bool)
 	for isFirst := true; isFirst || retry.Sleep(ctx, changeInterval); isFirst = false {
 		var change *secgossipv1.FollowChangesResponse
-		sequences, change = compareMembers(sequences, s.Node.Members())
+		members := s.Node.Members()
+		sequences, change = compareMembers(sequences, members)
+		for _, m := range members {
+			wasGone := isGone[m.Name]
+			isGone[m.Name] = m.Status == secgossip.StatusEvicted ||
+				!m.Status.IsLive() && (m.State == secgossip.StateGone || m.State == secgossip.StateVanished)
+			if isGone[m.Name] && !wasGone {
+				change.Gone = append(change.Gone, m.Name)
+			}
+		}
 		value, _ := s.Node.Value(req.GetValue())
-		if isFirst || len(change.Started)+len(change.Absent) > 0 || value.ID != valueID {
+		if isFirst || len(change.Started)+len(change.Absent)+len(change.Gone) > 0 || value.ID != valueID {
 			if err := stream.Send(change); err != nil {
 				return err
 			}

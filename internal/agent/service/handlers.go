@@ -10,6 +10,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/question"
 )
 
 // Runner calls the runner, the process that runs the handlers.
@@ -59,9 +60,9 @@ func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) 
 
 // AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns,
 // with shortened output.
-func AnswerRunsQuery(runner Runner, question []byte) ([]byte, error) {
-	req := new(secgossipv1.ListRunsRequest)
-	if err := proto.Unmarshal(question, req); err != nil {
+func AnswerRunsQuery(runner Runner, payload []byte) ([]byte, error) {
+	req, err := question.ParseRuns(payload)
+	if err != nil {
 		return nil, err
 	}
 	answer, err := listRuns(runner, req)

@@ -85,7 +85,11 @@ func (s *service) ListValues(
 			return nil, s.toAuditedRPCError(ctx, err)
 		}
 	}
+	answer.LiveKeepers = new(secgossipv1.NodeNames)
 	for _, m := range s.Node.Members() {
+		if m.Keeper && m.Status.IsLive() && !slices.Contains(answer.OlderNodes, m.Name) {
+			answer.LiveKeepers.Names = append(answer.LiveKeepers.Names, m.Name)
+		}
 		if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {
 			answer.AbsentNodes = append(answer.AbsentNodes, m.Name)
 		} else if m.State == secgossip.StateVanished {

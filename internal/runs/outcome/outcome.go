@@ -31,6 +31,9 @@ type Outcome struct {
 
 	// HasNotes is true if a successful run has notes. The field is not stored, because a restart discards the notes.
 	HasNotes bool
+
+	// HasBegun is true if all waiting handlers had begun before a restart. No answer contains it.
+	HasBegun bool
 }
 
 const (
