@@ -14,12 +14,13 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // ErrQuery is returned if a query is invalid or cannot be signed. A retry would fail in the same way.
-var ErrQuery = errors.New("the query cannot be signed")
+var ErrQuery = question.ErrUnsignable
 
 // Reply is a node's signed reply to a query. It has these fields:
 //
@@ -74,25 +75,28 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
-	req.LTime = 0
-	missing, err = c.queryAgent(ctx, req, to, func([]string, bool) {})
+	req.LTime, ctx = 0, rpc.WithOneAgent(ctx)
+	prepared, err := c.prepareQuery(ctx)
+	if err == nil {
+		missing, err = c.sendQuery(ctx, req, prepared, to, func([]string, bool) {})
+	}
 	return missing, c.replaceErrorIfClosed(err)
 }
 
-// queryAgent implements Ask, but does not replace a non-zero req.LTime. It passes the query's targets to onStart.
-func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks,
-	onStart func(targets []string, canHold bool),
+// prepareQuery returns the facts about the agent that a query needs. It reports an invalid token without a call.
+func (c *Client) prepareQuery(ctx context.Context) (*secgossipv1.PrepareQueryResponse, error) {
+	if _, err := c.signingToken(ctx, time.Now()); err != nil {
+		return nil, err
+	}
+	return rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
+}
+
+// sendQuery implements Ask, but does not replace a non-zero req.LTime. It passes the query's targets to onStart.
+func (c *Client) sendQuery(ctx context.Context, req rpcauth.QueryRequest, prepared *secgossipv1.PrepareQueryResponse,
+	to QueryCallbacks, onStart func(targets []string, canHold bool),
 ) (missing []string, err error) {
 	now := time.Now()
-	if _, err := c.signingToken(ctx, now); err != nil {
-		return nil, err
-	}
-	ctx = rpc.WithOneAgent(ctx)
-	prepared, err := rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
-	if err != nil {
-		return nil, err
-	}
-	token, err := c.signingToken(ctx, now) // the previous call may have triggered a renewal
+	token, err := c.signingToken(ctx, now) // prepareQuery may have triggered a renewal
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
 package client
 
-import "github.com/secgossip/secgossip/internal/runs/outcome"
+import "github.com/secgossip/secgossip/internal/runs/verdict"
 
 // HostResult is the result of an event on one host.
 type HostResult struct {
@@ -10,56 +10,39 @@ type HostResult struct {
 	Failures uint32 `json:"failures"` // finished runs that failed
 }
 
-// These are the states of a HostResult.
+// These are the states of a HostResult. A host that went down or left without a result has StateOff.
 const (
-	StateDone        = "done"         // all handlers succeeded
-	StateNoHandler   = "no handler"   // the host has no matching handler, or is a Go program
-	StateFailed      = "failed"       // a handler failed
-	StateNotRun      = "not run"      // a matching handler will never run
-	StateRestarted   = "restarted"    // the agent restarted while handlers were running or queued
-	StateNotReceived = "not received" // the host is down or unreachable; it runs the event if it returns in time
-	StateWaiting     = "waiting"      // the host has not confirmed the event yet
-	StateUnknown     = "unknown"      // the host received the event, but has reported no result
-	StateRunning     = "running"      // a handler is running or queued
+	StateDone        = verdict.WordDone        // all handlers succeeded
+	StateNoHandler   = verdict.WordNoHandler   // the host has no matching handler, or is a Go program
+	StateFailed      = verdict.WordFailed      // a handler failed
+	StateNotRun      = verdict.WordNotRun      // a matching handler will never run
+	StateRestarted   = verdict.WordRestarted   // the agent restarted while handlers were running or queued
+	StateNotReceived = verdict.WordNotReceived // the host is unreachable; it runs the event if it returns in time
+	StateWaiting     = verdict.WordWaiting     // the host has not confirmed the event yet
+	StateUnknown     = verdict.WordUnknown     // the host received the event, but has reported no result
+	StateRunning     = verdict.WordRunning     // a handler is running or queued
 )
 
 // IsOK reports whether the host has finished the event without a failure. A host without a handler counts as finished.
 func (r HostResult) IsOK() bool { return r.State == StateDone || r.State == StateNoHandler }
 
-// resultOf returns the result for the handler counts of a host.
-func resultOf(node string, counts outcome.Outcome) HostResult {
-	result := HostResult{Node: node, State: StateDone, Runs: counts.Runs, Failures: counts.Failures}
-	switch {
-	case counts.WaitingCount > 0:
-		result.State = StateRunning
-	case counts.Failures > 0:
-		result.State = StateFailed
-	case counts.MissedCount > 0 && counts.Runs > 0:
-		result.State = StateRestarted
-	case counts.MissedCount > 0:
-		result.State = StateNotReceived
-	case counts.DroppedCount+counts.RemovedCount > 0:
-		result.State = StateNotRun
-	case counts.Runs == 0:
-		result.State = StateNoHandler
-	}
-	return result
+// Verdict is the judgement on a host that all commands share. It has these fields and this method:
+//
+//	State          the exact state; its numbers may change between releases
+//	Label  string  "done", "failed", "running", "out of sync" or another word of the JSON field "verdict"
+//	Text   string  for a value, the input of the active or the latest run
+//	Reason string  why that run has failed or will not happen, if that is known
+//
+//	IsUnsettled() bool  the latest run has failed or has not ended
+type Verdict = verdict.Host
+
+// judgedResult is a HostResult with its exact state.
+type judgedResult struct {
+	node           string
+	state          verdict.State
+	runs, failures uint32
 }
 
-// mergeEarlier combines a host's new result with its previous result. An older agent forgets its results when
-// it restarts, and then reports "no handler".
-func (r HostResult) mergeEarlier(before HostResult) HostResult {
-	switch {
-	case r.State != StateNoHandler, before.State == StateUnknown:
-		return r
-	case before.State == StateRunning:
-		before.State = StateRestarted
-	}
-	return before
-}
-
-// hasLostRun reports whether a host first reported a pending run, and now reports no handler without a
-// finished run.
-func (r HostResult) hasLostRun(before HostResult) bool {
-	return r.State == StateNoHandler && before.State == StateRunning && before.Runs == 0
+func (r judgedResult) toHostResult() HostResult {
+	return HostResult{Node: r.node, State: r.state.Word(), Runs: r.runs, Failures: r.failures}
 }

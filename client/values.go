@@ -5,14 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"connectrpc.com/connect/v2"
-	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -23,9 +25,6 @@ const (
 	// extraKeeperTimeout is added to the client's timeout for a call that the agent forwards to keepers. The agent
 	// needs this time to try keepers that are down.
 	extraKeeperTimeout = 20 * time.Second
-
-	// progressTimeout is how long hosts have to report their progress. A healthy host needs milliseconds.
-	progressTimeout = 3 * time.Second
 )
 
 var (
@@ -38,10 +37,10 @@ var (
 
 // The states of HostProgress that the client determines. secgossipv1.ValueProgress lists the states that hosts report.
 const (
-	StateOff        = "off"           // the host is down, and runs the value when it returns
-	StateOlder      = "older version" // the agent of the host ignores values
-	StateOtherValue = "other value"   // the host has not received the value yet, or has a later value
-	StateNoAnswer   = "no answer"     // the host counts as alive, and did not answer
+	StateOff        = verdict.WordOff        // the host is down
+	StateOlder      = verdict.WordOlder      // the agent of the host ignores values
+	StateOtherValue = verdict.WordOtherValue // the host has not received the value yet, or has a later value
+	StateNoAnswer   = verdict.WordNoAnswer   // the host counts as alive, and did not answer
 )
 
 // HostProgress holds the state of the handlers that one host runs for a value.
@@ -59,6 +58,9 @@ type HostProgress struct {
 
 	// MayHaveNotes is true for the state "done", unless the host has reported that its runs have no notes.
 	MayHaveNotes bool
+
+	// Verdict also considers later events. If such an event has run another text or has failed, State stays "done".
+	Verdict Verdict
 }
 
 // Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.
@@ -156,72 +158,54 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 // each member that has not left for good, ordered by name. Each host signs its answer. A Client from OpenSocket gets
 // only the entry of its own host.
 func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
-	return c.askProgress(ctx, value, progressTimeout)
+	hosts, err := (&conversation{client: c}).askProgress(ctx, value, 0)
+	return sortProgress(hosts), c.replaceErrorIfClosed(err)
 }
 
-func (c *Client) askProgress(ctx context.Context, value *secgossipv1.Value, timeout time.Duration) (
-	hosts []HostProgress, err error,
+// askProgress implements Progress. A timeout of zero selects the default.
+func (c *conversation) askProgress(ctx context.Context, value *secgossipv1.Value, timeout time.Duration) (
+	_ map[string]HostProgress, err error,
 ) {
-	if c.operator == nil {
-		listed, err := c.listValue(ctx, value.GetName())
-		if err != nil {
+	var asked question.Answers[*secgossipv1.ValueProgress]
+	if c.client.operator != nil {
+		if asked, err = question.Ask(ctx, c.send, question.Value{Name: value.GetName(), Timeout: timeout}); err != nil {
 			return nil, err
 		}
-		return []HostProgress{newHostProgress(listed.GetNode(), listed.GetProgress(), value)}, nil
 	}
-	var silent []string
-	query := rpcauth.QueryRequest{
-		Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), timeout),
-	}
-	missing, err := c.Ask(ctx, query, QueryCallbacks{
-		Replied: func(r Reply) {
-			if host, isValid := progressOf(r, value); isValid {
-				hosts = append(hosts, host)
-			} else {
-				silent = append(silent, r.Node)
-			}
-		},
-		Unanswered: func(r Reply) { silent = append(silent, r.Node) },
-	})
+	listed, err := c.client.listValue(ctx, value.GetName())
 	if err != nil {
 		return nil, err
 	}
-	listed, err := c.listValue(ctx, value.GetName())
-	if err != nil {
-		return nil, err
+	if c.client.operator == nil {
+		asked.ByHost = map[string]*secgossipv1.ValueProgress{listed.GetNode(): listed.GetProgress()}
 	}
-	for _, node := range slices.Concat(missing, silent) {
-		host := HostProgress{Node: node, State: StateNoAnswer}
-		if slices.Contains(listed.GetOlderNodes(), node) {
-			host.State = StateOlder
-		} else if slices.Contains(listed.GetAbsentNodes(), node) {
-			host.State = StateOff
-		}
-		hosts = append(hosts, host)
+	hosts := make(map[string]HostProgress)
+	for node, answer := range asked.ByHost {
+		hosts[node] = newHostProgress(node, answer, value)
 	}
-	slices.SortStableFunc(hosts, compareProgress)
-	return slices.CompactFunc(hosts, func(a, b HostProgress) bool { return a.Node == b.Node }), nil
+	for _, node := range asked.Silent {
+		hosts[node] = progressInState(node, verdict.OfSilence(node, listed))
+	}
+	return hosts, nil
 }
 
-func compareProgress(a, b HostProgress) int { return cmp.Compare(a.Node, b.Node) }
+func sortProgress(hosts map[string]HostProgress) []HostProgress {
+	return slices.SortedFunc(maps.Values(hosts), func(a, b HostProgress) int { return cmp.Compare(a.Node, b.Node) })
+}
 
-// progressOf returns the progress that a host reports for a value, or false if the reply is no valid answer.
-func progressOf(r Reply, value *secgossipv1.Value) (HostProgress, bool) {
-	p := new(secgossipv1.ValueProgress)
-	if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {
-		return HostProgress{}, false
-	}
-	return newHostProgress(r.Node, p, value), true
+// progressInState returns the entry for a host that has not answered.
+func progressInState(node string, state verdict.State) HostProgress {
+	return HostProgress{Node: node, State: state.Word(), Verdict: verdict.OfState(state)}
 }
 
 func newHostProgress(node string, p *secgossipv1.ValueProgress, value *secgossipv1.Value) HostProgress {
+	judged := verdict.OfValue(p, value)
 	host := HostProgress{
-		Node: node, State: StateOtherValue, Text: p.GetCompletedText(), ValueID: p.GetId(),
+		Node: node, State: judged.State.Word(), Verdict: judged, Text: p.GetCompletedText(), ValueID: p.GetId(),
 		Failure: p.GetFailure(), FailedText: p.GetFailedText(),
 	}
-	if p.GetId() == value.GetId() {
-		host.State, host.Reason = p.GetState(), p.GetReason()
-		host.MayHaveNotes = host.State == StateDone && !p.GetNoNotes()
+	if judged.State != verdict.OtherValue {
+		host.Reason, host.MayHaveNotes = p.GetReason(), host.State == StateDone && !p.GetNoNotes()
 		if p.GetNextRun() != nil {
 			host.NextRun = p.GetNextRun().AsTime()
 		}

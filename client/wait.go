@@ -9,9 +9,12 @@ import (
 	"slices"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -31,23 +34,34 @@ type WaitOptions struct {
 
 	// OnNotice, if not nil, is called on the calling goroutine with each Notice about a host.
 	OnNotice func(node string, notice Notice)
+
+	// OnVerdict, if not nil, is called before OnChange, and also if only the verdict of a host changes.
+	OnVerdict func(node string, v Verdict)
+
+	// Reconnect makes a client with one agent call that agent again after a lost connection, until Limit has passed.
+	Reconnect bool
 }
 
 // Notice is a fact about a host that its HostResult does not show.
 type Notice int
 
 const (
-	// HostDown means that the host has failed or left before its handlers have finished. The wait continues, because
+	// HostDown means that the host has failed or stopped before its handlers have finished. The wait continues, because
 	// the host may return with a result.
 	HostDown Notice = iota + 1
 
 	// NoNotes means that the runs have succeeded without notes, such as a write that the sandbox has refused. Older
 	// hosts never report that.
 	NoNotes
+
+	// NoKeeper means that SetRolling waits for a keeper before its first step. The notice names no host.
+	NoKeeper
 )
 
 // Wait waits until the handlers of all target hosts have finished an event from Fire, but at most 5 minutes. It
-// returns a result for each target host, ordered by name. The list is empty if no host matches the event.
+// returns a result for each target host, ordered by name. The list is empty if no host matches the event. Wait does
+// not wait for a host that was evicted or has left for good, nor for a handler that cannot run. That handler has
+// StateRunning, because the event stays queued.
 //
 // A failed handler or an absent host is not an error, so check each [HostResult]. If ctx ends or a call fails, Wait
 // returns the results so far with the error. The error is io.EOF if the agent stops. A client with several agents
@@ -58,82 +72,138 @@ func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 
 // WaitWith is like Wait, with options. If the event has only an ID, it waits for the handlers of all live hosts.
 func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions) ([]HostResult, error) {
-	id, err := hex.DecodeString(event.ID)
-	if err != nil || len(id) != len(outcome.ID{}) {
-		return nil, fmt.Errorf("invalid event id %q: pass a result of Fire", event.ID)
-	}
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
+	hosts := make(map[string]HostResult)
 	w := &eventWait{
-		client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit),
-		onNotice: options.OnNotice,
+		conversation: &conversation{client: c}, event: event, deadline: time.Now().Add(limit),
+		skipsHandlers: options.SkipHandlers, onNotice: options.OnNotice,
+		canReconnect: options.Reconnect || c.failover != nil, awaitsRejoin: c.failover == nil,
 	}
-	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
-		err = w.waitWithFailover(ctx, func(isResumed bool) error {
+	w.onResult = func(result judgedResult) {
+		before, host := hosts[result.node], result.toHostResult()
+		if hosts[host.Node] = host; options.OnVerdict != nil {
+			options.OnVerdict(host.Node, verdict.OfState(result.state))
+		}
+		if host.State != before.State && options.OnChange != nil {
+			options.OnChange(host)
+		}
+	}
+	err := w.run(ctx)
+	byName := func(a, b HostResult) int { return cmp.Compare(a.Node, b.Node) }
+	return slices.SortedFunc(maps.Values(hosts), byName), c.replaceErrorIfClosed(err)
+}
+
+// eventWait is the wait for one event, which may be the step of a rollout.
+type eventWait struct {
+	*conversation
+	event    Event
+	deadline time.Time
+	onResult func(judgedResult)
+	onNotice func(node string, notice Notice) // may be nil
+
+	skipsHandlers bool
+	canReconnect  bool
+	awaitsRejoin  bool // after a lost connection, absent hosts get rejoinTime to confirm the event
+
+	hosts map[string]judgedResult
+}
+
+// isForAllHosts reports whether the targets of the event are unknown.
+func (w *eventWait) isForAllHosts() bool { return len(w.event.Signed) == 0 && !w.skipsHandlers }
+
+// run waits for the receipts, and then for the handlers. A lost connection repeats only the present part, because the
+// event may expire while its handlers run.
+func (w *eventWait) run(ctx context.Context) error {
+	id, err := hex.DecodeString(w.event.ID)
+	if err != nil || len(id) != len(outcome.ID{}) {
+		return fmt.Errorf("invalid event id %q: pass a result of Fire", w.event.ID)
+	}
+	w.hosts = make(map[string]judgedResult)
+	if !w.isForAllHosts() {
+		isResumed := false
+		err = w.repeatIfAllowed(ctx, func() (hasAbsent bool, err error) {
 			if isResumed {
-				// The lost agent may not have forwarded the event, so send it again. Agents refuse a duplicate.
-				request := &secgossipv1.FireEventRequest{Event: event.Signed}
-				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, request)
-				limit = max(time.Until(w.deadline), minResumedWait)
+				err = w.resumeReceipts(ctx)
+			} else {
+				isResumed, err = true, w.awaitReceipts(ctx, max(time.Until(w.deadline), time.Millisecond))
 			}
-			return w.awaitReceipts(ctx, event.Signed, limit)
+			return w.awaitsRejoin && len(w.listHosts(verdict.NotReceived)) > 0, err
 		})
 	}
-	if err == nil && !options.SkipHandlers {
-		err = w.waitWithFailover(ctx, func(bool) error { return w.awaitHandlers(ctx, outcome.ID(id)) })
+	if err == nil && !w.skipsHandlers {
+		err = w.awaitHandlers(ctx, outcome.ID(id))
 	}
-	if err != nil && ctx.Err() != nil {
-		err = ctx.Err()
+	if err != nil {
+		return cmp.Or(ctx.Err(), err)
 	}
-	byName := func(a, b HostResult) int { return cmp.Compare(a.Node, b.Node) }
-	return slices.SortedFunc(maps.Values(w.hosts), byName), c.replaceErrorIfClosed(err)
+	return nil
 }
 
-// eventWait holds the state of one call of WaitWith.
-type eventWait struct {
-	client   *Client
-	hosts    map[string]HostResult
-	onChange func(HostResult)
-	onNotice func(node string, notice Notice)
-	deadline time.Time
-
-	isForAllHosts bool // the targets of the event are unknown
+func (w *eventWait) repeatIfAllowed(ctx context.Context, try func() (hasAbsent bool, err error)) error {
+	if w.canReconnect {
+		return w.repeat(ctx, w.deadline, try)
+	}
+	_, err := try()
+	return err
 }
 
-// waitWithFailover calls wait. If the client has several agents, it calls wait again after the loss of an agent.
-func (w *eventWait) waitWithFailover(ctx context.Context, wait func(isResumed bool) error) error {
-	if w.client.failover == nil {
-		return wait(false)
-	}
-	isResumed := false
-	return new(reconnector).repeat(ctx, w.deadline, func() (bool, error) {
-		defer func() { isResumed = true }()
-		return false, wait(isResumed)
-	})
+// listHosts returns the sorted names of the hosts in a state.
+func (w *eventWait) listHosts(state verdict.State) []string {
+	all := slices.Sorted(maps.Keys(w.hosts))
+	return slices.DeleteFunc(all, func(node string) bool { return w.hosts[node].state != state })
 }
 
-// setResult stores the result of a host, and reports a new state.
-func (w *eventWait) setResult(result HostResult) {
-	before := w.hosts[result.Node]
-	w.hosts[result.Node] = result
-	if result.State != before.State && w.onChange != nil {
-		w.onChange(result)
+// setResult stores the result of a host, and reports a change.
+func (w *eventWait) setResult(result judgedResult) {
+	if w.hosts[result.node] != result {
+		w.hosts[result.node] = result
+		w.onResult(result)
 	}
+}
+
+// setState changes the state of a host, and keeps its counts.
+func (w *eventWait) setState(node string, state verdict.State) {
+	result := w.hosts[node]
+	result.node, result.state = node, state
+	w.setResult(result)
+}
+
+func (w *eventWait) notify(node string, notice Notice) {
+	if w.onNotice != nil {
+		w.onNotice(node, notice)
+	}
+}
+
+// resumeReceipts continues awaitReceipts after a lost connection.
+func (w *eventWait) resumeReceipts(ctx context.Context) error {
+	if c := w.client; c.failover != nil {
+		// The lost agent may not have forwarded the event, so send it again. Agents refuse a duplicate.
+		_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, &secgossipv1.FireEventRequest{Event: w.event.Signed})
+	}
+	err := w.awaitReceipts(ctx, max(time.Until(w.deadline), minResumedWait))
+	if connect.CodeOf(err) != connect.CodeInvalidArgument || len(w.hosts) == 0 {
+		return err
+	}
+	for _, node := range w.listHosts(verdict.Unconfirmed) { // the event has expired meanwhile
+		w.setState(node, verdict.NotReceived)
+	}
+	return nil
 }
 
 // awaitReceipts waits until every live target has confirmed the event, or until limit has passed.
-func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time.Duration) error {
+func (w *eventWait) awaitReceipts(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit+w.client.timeout())
 	defer cancel()
 	stream, err := w.client.FollowEvent(ctx,
-		&secgossipv1.FollowEventRequest{Event: signed, TimeoutMs: uint64(limit.Milliseconds())})
+		&secgossipv1.FollowEventRequest{Event: w.event.Signed, TimeoutMs: uint64(limit.Milliseconds())})
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	setStates := func(nodes []string, state string) {
+	setStates := func(nodes []string, state verdict.State) {
 		for _, node := range nodes {
-			if w.hosts[node].State != StateUnknown { // an earlier agent may have reported the confirmation
-				w.setResult(HostResult{Node: node, State: state})
+			if w.hosts[node].state != verdict.Received { // an earlier agent may have reported the confirmation
+				w.setState(node, state)
 			}
 		}
 	}
@@ -142,10 +212,10 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 		if err != nil {
 			return replaceErrorIfStopped(err, "the agent stopped before the hosts had confirmed the event")
 		}
-		setStates(batch.GetTargets(), StateWaiting)
-		setStates(batch.GetConfirmed(), StateUnknown)
+		setStates(batch.GetTargets(), verdict.Unconfirmed)
+		setStates(batch.GetConfirmed(), verdict.Received)
 		if summary := batch.GetSummary(); summary != nil {
-			setStates(summary.GetMissing(), StateNotReceived)
+			setStates(summary.GetMissing(), verdict.NotReceived)
 			return nil
 		}
 	}

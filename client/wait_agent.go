@@ -9,27 +9,34 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// waitAgent implements await.Agent for one built-in query.
+// waitAgent implements await.Agent for the handlers of a value or of an event.
 type waitAgent struct {
-	client *Client
-	query  rpcauth.QueryRequest // name, payload and, for a value, its number as LTime
-	value  string               // name of the awaited value, if any
+	*conversation
+	value *secgossipv1.Value // nil for an event
+	event outcome.ID
+}
+
+func (a waitAgent) request(q await.Question) rpcauth.QueryRequest {
+	if a.value == nil {
+		return question.Outcome{IDs: []outcome.ID{a.event}, Nodes: q.Nodes, IsHeld: q.IsHeld, NeedsAck: q.Ack}.Request()
+	}
+	asked := question.Value{Name: a.value.GetName(), Nodes: q.Nodes}
+	if q.IsHeld {
+		asked.HoldUntil = a.value.GetNumber()
+	}
+	return asked.Request()
 }
 
 // Ask implements await.Agent.
 func (a waitAgent) Ask(ctx context.Context, q await.Question, onStart func([]string, bool), onReply func(Reply)) error {
-	req := a.query
-	req.Nodes, req.Ack, req.Timeout = q.Nodes, q.Ack && req.Name == rpcauth.OutcomeQuery, outcome.HoldTimeout
-	if !q.IsHeld {
-		req.Timeout, req.LTime = min(a.client.timeout(), progressTimeout), 0
-	}
-	_, err := a.client.queryAgent(ctx, req, QueryCallbacks{Replied: onReply}, onStart)
-	if errors.Is(err, ErrQuery) && len(req.Nodes) > 0 { // the names do not fit into a query
-		req.Nodes = nil
-		_, err = a.client.queryAgent(ctx, req, QueryCallbacks{Replied: onReply}, onStart)
+	_, err := a.query(ctx, a.request(q), QueryCallbacks{Replied: onReply}, onStart)
+	if errors.Is(err, ErrQuery) && len(q.Nodes) > 0 { // the names do not fit into a query
+		q.Nodes = nil
+		_, err = a.query(ctx, a.request(q), QueryCallbacks{Replied: onReply}, onStart)
 	}
 	return a.endWaitIfLost(err)
 }
@@ -45,7 +52,7 @@ func (a waitAgent) endWaitIfLost(err error) error {
 
 // FollowChanges implements await.Agent.
 func (a waitAgent) FollowChanges(ctx context.Context, onChange func(await.Change)) error {
-	stream, err := a.client.FollowChanges(ctx, &secgossipv1.FollowChangesRequest{Value: a.value})
+	stream, err := a.client.FollowChanges(ctx, &secgossipv1.FollowChangesRequest{Value: a.value.GetName()})
 	if err != nil {
 		return err
 	}
@@ -55,6 +62,6 @@ func (a waitAgent) FollowChanges(ctx context.Context, onChange func(await.Change
 		if err != nil {
 			return a.endWaitIfLost(replaceErrorIfStopped(err, "the agent stopped before the hosts had finished"))
 		}
-		onChange(await.Change{Started: change.GetStarted(), Absent: change.GetAbsent()})
+		onChange(await.Change{Started: change.GetStarted(), Absent: change.GetAbsent(), Gone: change.GetGone()})
 	}
 }

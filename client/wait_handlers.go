@@ -2,20 +2,25 @@ package client
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // handlerWait implements await.Tracker for the handlers of an event.
 type handlerWait struct {
 	*eventWait
+	id outcome.ID
 
 	// doubtful holds the hosts that have newly reported no handler. An older agent may have answered before it matched
 	// the event to its handlers, so these hosts are asked once more.
 	doubtful   map[string]bool
-	lostRuns   map[string]bool // hosts for which hasLostRun was true
+	lostRuns   map[string]bool // hosts that first reported a pending run, and then no run at all
+	downHosts  map[string]bool
 	unanswered map[string]bool // hosts that gave no valid answer to a query
 
 	// programs holds the hosts that may be Go programs with an older library. It is nil until the members were listed.
@@ -25,23 +30,44 @@ type handlerWait struct {
 // awaitHandlers waits until the handlers have finished on the hosts that received the event, or until the deadline.
 func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 	tracker := &handlerWait{
-		eventWait: w,
-		doubtful:  make(map[string]bool), lostRuns: make(map[string]bool), unanswered: make(map[string]bool),
+		eventWait: w, id: id, doubtful: make(map[string]bool), lostRuns: make(map[string]bool),
+		downHosts: make(map[string]bool), unanswered: make(map[string]bool),
 	}
-	if len(tracker.Pending()) == 0 && !w.isForAllHosts {
-		return nil
+	agent := waitAgent{conversation: w.conversation, event: id}
+	err := w.repeatIfAllowed(ctx, func() (bool, error) {
+		if len(tracker.Pending()) == 0 && !w.isForAllHosts() {
+			return false, nil
+		}
+		if err := await.Wait(ctx, agent, tracker, w.deadline); err != nil {
+			return false, err
+		}
+		return false, await.Poll(ctx, agent, tracker) // fetch the current counts of the hosts that are still pending
+	})
+	if blocked := w.listHosts(verdict.Blocked); err == nil && len(blocked) > 0 {
+		// Other handlers may have run there. An error only omits their counts.
+		_ = agent.Ask(ctx, await.Question{Nodes: blocked}, func([]string, bool) {}, func(r Reply) {
+			tracker.NoteReply(r)
+		})
 	}
-	query := rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{id})}
-	agent := waitAgent{client: w.client, query: query}
-	if err := await.Wait(ctx, agent, tracker, w.deadline); err != nil {
-		return err
+	for _, node := range slices.Sorted(maps.Keys(tracker.downHosts)) {
+		tracker.giveUp(node, verdict.Off)
 	}
-	return await.Poll(ctx, agent, tracker) // fetch the current counts of the hosts that are still pending
+	return err
+}
+
+// giveUp ends the wait for a host. A final result and a known failure stay.
+func (w *handlerWait) giveUp(node string, state verdict.State) {
+	delete(w.doubtful, node)
+	if w.hosts[node].failures > 0 {
+		state = verdict.Failed
+	}
+	if w.isPending(node) {
+		w.setState(node, state)
+	}
 }
 
 func (w *handlerWait) isPending(node string) bool {
-	state := w.hosts[node].State
-	return state == StateUnknown || state == StateRunning || w.doubtful[node]
+	return w.hosts[node].state.IsPending() || w.doubtful[node]
 }
 
 // Pending implements await.Tracker.
@@ -56,51 +82,74 @@ func (w *handlerWait) Pending() (names []string) {
 
 // NoteReply implements await.Tracker.
 func (w *handlerWait) NoteReply(r Reply) bool {
-	before := w.hosts[r.Node]
-	counts, err := outcome.DecodeWaitAnswer(r.Payload)
+	counts, isAnswer := question.ParseReply(question.Outcome{IDs: []outcome.ID{w.id}}, r)
 	switch {
-	case r.Kind != Running && (r.Kind != Answer || err != nil):
+	case r.Kind != Running && r.Kind != Busy && !isAnswer:
 		return false
+	case isAnswer && w.hosts[r.Node].state == verdict.Blocked && verdict.OfEvent(counts[0]).State.IsPending():
+		w.setResult(judgedResult{r.Node, verdict.Blocked, counts[0].Runs, counts[0].Failures})
+	case isAnswer && (w.isPending(r.Node) || w.hosts[r.Node].state == verdict.Blocked):
+		w.noteCounts(r.Node, counts[0])
 	case !w.isPending(r.Node):
-	case r.Kind == Running:
-		before.State = StateRunning
-		delete(w.doubtful, r.Node)
-		w.setResult(before)
-	case resultOf(r.Node, counts).hasLostRun(before):
-		w.lostRuns[r.Node] = true
+	case r.Kind == Busy:
+		w.giveUp(r.Node, verdict.Blocked)
 	default:
-		result := resultOf(r.Node, counts).mergeEarlier(before)
-		w.doubtful[r.Node] = result.State != before.State &&
-			(result.State == StateNoHandler || result.State == StateRestarted)
-		delete(w.lostRuns, r.Node)
-		w.setResult(result)
-		if result.State == StateDone && !counts.HasNotes && w.onNotice != nil {
-			w.onNotice(r.Node, NoNotes)
-		}
+		delete(w.doubtful, r.Node)
+		w.setState(r.Node, verdict.Running)
 	}
 	return true
+}
+
+// noteCounts records the answer of a host. Without a record of the event, the earlier result decides, because an older
+// agent forgets its results when it restarts.
+func (w *handlerWait) noteCounts(node string, counts outcome.Outcome) {
+	before, result := w.hosts[node], judgedResult{node, verdict.OfEvent(counts).State, counts.Runs, counts.Failures}
+	switch {
+	case result.state != verdict.NoRecord:
+	case before.state == verdict.Received:
+		result.state = verdict.NoHandler
+	case !before.state.IsPending():
+		result = before
+	case before.runs > 0:
+		result = judgedResult{node, verdict.Interrupted, before.runs, before.failures}
+	default:
+		w.lostRuns[node] = true
+		return
+	}
+	w.doubtful[node] = result.state != before.state &&
+		(result.state == verdict.NoHandler || result.state == verdict.Interrupted)
+	delete(w.lostRuns, node)
+	if result.state == verdict.Done && !counts.HasNotes {
+		w.notify(node, NoNotes)
+	}
+	w.setResult(result)
 }
 
 // NoteUnanswered implements await.Tracker. A Go program with an older library answers no query, and has no handlers.
 func (w *handlerWait) NoteUnanswered(ctx context.Context, node string, isReached bool) {
 	delete(w.doubtful, node)
-	if isReached && w.unanswered[node] && w.hosts[node].State == StateUnknown && w.mayBeOlderProgram(ctx, node) {
-		w.setResult(HostResult{Node: node, State: StateNoHandler})
+	if isReached && w.unanswered[node] && w.hosts[node].state == verdict.Received && w.mayBeOlderProgram(ctx, node) {
+		w.setState(node, verdict.NoHandler)
 	}
 	w.unanswered[node] = true
 }
 
 // NoteChange implements await.Tracker. A host that is down stays pending, because it may return with its result.
 func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
+	for _, name := range c.Gone {
+		w.giveUp(name, verdict.Gone)
+	}
 	for _, name := range c.Absent {
 		delete(w.doubtful, name)
-		if w.isPending(name) && w.onNotice != nil {
-			w.onNotice(name, HostDown)
+		if w.isPending(name) && !w.downHosts[name] {
+			w.downHosts[name] = true
+			w.notify(name, HostDown)
 		}
 	}
 	for _, name := range c.Started {
-		if _, isListed := w.hosts[name]; w.isForAllHosts && !isListed {
-			w.setResult(HostResult{Node: name, State: StateUnknown})
+		delete(w.downHosts, name)
+		if _, isListed := w.hosts[name]; w.isForAllHosts() && !isListed {
+			w.setState(name, verdict.Received)
 		}
 	}
 	return nil
@@ -112,23 +161,14 @@ func (w *handlerWait) PrepareRound(ctx context.Context) error {
 	if len(w.lostRuns) == 0 {
 		return nil
 	}
-	query := rpcauth.QueryRequest{
-		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{outcome.StorageID()}),
-		Timeout: min(w.client.timeout(), progressTimeout),
-	}
-	_, err := w.client.Ask(ctx, query, QueryCallbacks{Replied: func(r Reply) {
-		counts, err := outcome.DecodeAnswer(r.Payload, 1)
-		if r.Kind != Answer || err != nil || !w.lostRuns[r.Node] {
-			return
+	asked, err := question.Ask(ctx, w.send, question.Storage{})
+	for _, node := range slices.Sorted(maps.Keys(w.lostRuns)) {
+		isStored, hasAnswered := asked.ByHost[node]
+		if w.doubtful[node] = hasAnswered; isStored {
+			w.setState(node, verdict.NoHandler)
+		} else if hasAnswered {
+			w.setState(node, verdict.Interrupted)
 		}
-		result := HostResult{Node: r.Node, State: StateRestarted}
-		if counts[0].Runs > 0 {
-			result.State = StateNoHandler
-		}
-		w.setResult(result)
-	}})
-	for name := range w.lostRuns {
-		w.doubtful[name] = w.hosts[name].State != StateRunning
 	}
 	clear(w.lostRuns)
 	return err

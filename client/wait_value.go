@@ -12,8 +12,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/runs/await"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
-	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 const (
@@ -31,85 +31,106 @@ const (
 var ErrValueReplaced = errors.New("another client has replaced the value before all hosts completed it")
 
 // WaitValue waits until no live host is busy with a value from Set or Get, but at most for limit. It returns the same
-// entries as Progress. A failed handler or an absent host is not an error, so check each [HostProgress]. With
-// ErrValueReplaced, it also returns the entries. If the replacing value has the same text, WaitValue waits for that
-// value. After a lost connection, it calls the agent again until limit has passed, and then returns the last error.
+// entries as Progress, and keeps the failure of a host that has since left or gone down. A failed handler or an absent
+// host is not an error, so check each [HostProgress]. With an error, it returns the entries so far. If a replacing
+// value has the same text, WaitValue waits for that value. After a lost connection, it calls the agent again until
+// limit has passed, and then returns the last error.
 func (c *Client) WaitValue(ctx context.Context, value *secgossipv1.Value, limit time.Duration) (
 	hosts []HostProgress, err error,
 ) {
-	deadline, wait := time.Now().Add(limit), c.awaitHosts
-	if c.operator == nil {
-		wait = c.awaitOwnHost
+	w := &valueWait{
+		conversation: &conversation{client: c}, value: value,
+		hosts: make(map[string]HostProgress), failures: make(map[string]HostProgress),
 	}
-	err = new(reconnector).repeat(ctx, deadline, func() (hasAbsent bool, err error) {
+	deadline, wait := time.Now().Add(limit), w.awaitHosts
+	if c.operator == nil {
+		wait = w.awaitOwnHost
+	}
+	err = w.repeat(ctx, deadline, func() (hasAbsent bool, err error) {
 		for {
-			hosts, err = wait(ctx, value, deadline)
-			if !errors.Is(err, ErrValueReplaced) {
-				return slices.ContainsFunc(hosts, func(h HostProgress) bool { return h.State == StateOff }), err
+			if err = wait(ctx, deadline); !errors.Is(err, ErrValueReplaced) {
+				return slices.ContainsFunc(sortProgress(w.hosts), HostProgress.isOff), err
 			}
 			present, getErr := c.Get(ctx, value.GetName())
 			if isConnectionLost(getErr) {
 				return false, getErr
 			}
-			if !bytes.Equal(present.GetText(), value.GetText()) || present.GetId() == value.GetId() {
+			if !bytes.Equal(present.GetText(), value.GetText()) || present.GetId() == w.value.GetId() {
 				return false, err
 			}
-			value = present
+			w.value = present
 		}
 	})
-	return hosts, c.replaceErrorIfClosed(err)
+	for node, failure := range w.failures {
+		if w.hosts[node].ValueID == "" { // the host has not answered since
+			failure.NextRun = time.Time{}
+			w.hosts[node] = failure
+		}
+	}
+	return sortProgress(w.hosts), c.replaceErrorIfClosed(err)
+}
+
+// valueWait implements await.Tracker for one call of WaitValue.
+type valueWait struct {
+	*conversation
+	value           *secgossipv1.Value
+	hosts           map[string]HostProgress
+	failures        map[string]HostProgress // hosts whose latest answer was a failure
+	firstFailureAt  time.Time
+	onceAbsentHosts []string // hosts that were absent at some time
 }
 
 // awaitOwnHost waits for the host of a Client from OpenSocket, which cannot sign a query.
-func (c *Client) awaitOwnHost(ctx context.Context, value *secgossipv1.Value, deadline time.Time) (
-	[]HostProgress, error,
-) {
+func (w *valueWait) awaitOwnHost(ctx context.Context, deadline time.Time) error {
 	for {
-		listed, err := c.listValue(ctx, value.GetName())
+		listed, err := w.client.listValue(ctx, w.value.GetName())
 		if err != nil {
-			return nil, err
+			return err
 		}
-		hosts := []HostProgress{newHostProgress(listed.GetNode(), listed.GetProgress(), value)}
-		if len(listed.GetValues()) == 0 || listed.GetValues()[0].GetId() != value.GetId() {
-			return hosts, ErrValueReplaced
+		w.hosts[listed.GetNode()] = newHostProgress(listed.GetNode(), listed.GetProgress(), w.value)
+		if !w.isPresent(listed) {
+			return ErrValueReplaced
 		}
-		if !hosts[0].isBusy() || !time.Now().Before(deadline) || !retry.Sleep(ctx, socketPollInterval) {
-			return hosts, ctx.Err()
+		if len(w.Pending()) == 0 || !time.Now().Before(deadline) || !retry.Sleep(ctx, socketPollInterval) {
+			return ctx.Err()
 		}
 	}
 }
 
 // awaitHosts waits for all hosts, as long as the connection lasts.
-func (c *Client) awaitHosts(ctx context.Context, value *secgossipv1.Value, deadline time.Time) ([]HostProgress, error) {
-	w := &valueWait{client: c, value: value, hosts: make(map[string]HostProgress)}
-	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), LTime: value.GetNumber()}
-	err := await.Wait(ctx, waitAgent{c, query, value.GetName()}, w, deadline)
-	switch hasOldFailure := !w.firstFailureAt.IsZero() && time.Since(w.firstFailureAt) > maxFailureAge; {
+func (w *valueWait) awaitHosts(ctx context.Context, deadline time.Time) error {
+	earlier := w.hosts
+	w.hosts, w.onceAbsentHosts = make(map[string]HostProgress), nil
+	err := await.Wait(ctx, waitAgent{conversation: w.conversation, value: w.value}, w, deadline)
+	switch hasOldFailure := len(w.failures) > 0 && time.Since(w.firstFailureAt) > maxFailureAge; {
 	case errors.Is(err, ErrValueReplaced):
-		hosts, err := c.askProgress(ctx, value, replacedTimeout)
-		return hosts, cmp.Or(err, ErrValueReplaced)
-	case err != nil:
-		return nil, err
-	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure || w.lacksHost():
-		return c.Progress(ctx, value) // the collected results may be incomplete or outdated
+		return cmp.Or(w.askAgain(ctx, replacedTimeout), err)
+	case err != nil && len(w.hosts) == 0:
+		w.hosts = earlier
+	case err == nil && (len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure || w.lacksHost()):
+		return w.askAgain(ctx, 0) // the collected results may be incomplete or outdated
 	}
-	return slices.SortedFunc(maps.Values(w.hosts), compareProgress), nil
+	return err
 }
 
-// valueWait implements await.Tracker for one call of WaitValue.
-type valueWait struct {
-	client          *Client
-	value           *secgossipv1.Value
-	hosts           map[string]HostProgress
-	firstFailureAt  time.Time // when a host first reported "failed" or "not run"
-	onceAbsentHosts []string  // hosts that were absent at some time
+// askAgain replaces the results with the present answers of all hosts.
+func (w *valueWait) askAgain(ctx context.Context, timeout time.Duration) error {
+	hosts, err := w.askProgress(ctx, w.value, timeout)
+	if err == nil {
+		w.hosts = hosts
+	}
+	return err
+}
+
+// isPresent reports whether the agent still stores the awaited value.
+func (w *valueWait) isPresent(listed *secgossipv1.ListValuesResponse) bool {
+	return len(listed.GetValues()) > 0 && listed.GetValues()[0].GetId() == w.value.GetId()
 }
 
 // isBusy reports whether the state of the host will change soon.
-func (h HostProgress) isBusy() bool {
-	busy := []string{reconcile.StateRunning, reconcile.StateStarting, StateOtherValue, StateNoAnswer}
-	return slices.Contains(busy, h.State)
-}
+func (h HostProgress) isBusy() bool { return h.Verdict.State.IsPending() }
+
+func (h HostProgress) isOff() bool { return h.Verdict.State == verdict.Off }
 
 // Pending implements await.Tracker.
 func (w *valueWait) Pending() (names []string) {
@@ -123,12 +144,17 @@ func (w *valueWait) Pending() (names []string) {
 
 // NoteReply implements await.Tracker.
 func (w *valueWait) NoteReply(r Reply) bool {
-	host, isValid := progressOf(r, w.value)
-	if isValid && w.hosts[r.Node].isBusy() {
-		w.hosts[r.Node] = host
-		hasFailed := host.State == reconcile.StateFailed || host.State == reconcile.StateNotRun
-		if hasFailed && w.firstFailureAt.IsZero() {
-			w.firstFailureAt = time.Now()
+	answer, isValid := question.ParseReply(question.Value{}, r)
+	switch {
+	case !w.hosts[r.Node].isBusy():
+	case r.Kind == Running:
+		w.hosts[r.Node] = progressInState(r.Node, verdict.Running)
+	case isValid:
+		host := newHostProgress(r.Node, answer, w.value)
+		if w.hosts[r.Node] = host; verdict.Set.Exit(host.Verdict.State) == verdict.Failure {
+			w.failures[r.Node], w.firstFailureAt = host, cmp.Or(w.firstFailureAt, time.Now())
+		} else if !host.isBusy() {
+			delete(w.failures, r.Node)
 		}
 	}
 	return isValid
@@ -159,25 +185,24 @@ func (w *valueWait) lacksHost() bool {
 func (w *valueWait) applyChange(c await.Change, listed *secgossipv1.ListValuesResponse) error {
 	w.onceAbsentHosts = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(w.onceAbsentHosts, c.Absent, listed.GetAbsentNodes()))))
-	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.State == StateOff })
+	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.isOff() })
 	for _, name := range c.Absent {
 		delete(w.hosts, name)
 	}
 	for _, name := range c.Started {
-		w.hosts[name] = HostProgress{Node: name, State: StateNoAnswer}
+		w.hosts[name] = progressInState(name, verdict.NoAnswer)
 	}
 	for _, name := range listed.GetAbsentNodes() {
 		if host, isListed := w.hosts[name]; !isListed || host.State == StateNoAnswer {
-			w.hosts[name] = HostProgress{Node: name, State: StateOff}
+			w.hosts[name] = progressInState(name, verdict.Off)
 		}
 	}
 	for _, name := range listed.GetOlderNodes() {
 		if _, isListed := w.hosts[name]; isListed {
-			w.hosts[name] = HostProgress{Node: name, State: StateOlder}
+			w.hosts[name] = progressInState(name, verdict.TooOld)
 		}
 	}
-	isPresent := len(listed.GetValues()) > 0 && listed.GetValues()[0].GetId() == w.value.GetId()
-	if !isPresent && len(w.Pending()) > 0 {
+	if !w.isPresent(listed) && len(w.Pending()) > 0 {
 		return ErrValueReplaced
 	}
 	return nil

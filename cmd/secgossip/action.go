@@ -76,3 +76,6 @@ type actionError struct {
 func (e *actionError) Error() string {
 	return fmt.Sprintf("action %q: exit code %d", e.name, e.code)
 }
+
+// CommandExitCode returns the exit code of the action.
+func (e *actionError) CommandExitCode() int { return e.code }

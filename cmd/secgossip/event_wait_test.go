@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 func TestWaitFlagAcceptsADurationOrDone(t *testing.T) {
@@ -26,31 +26,26 @@ func TestWaitFlagAcceptsADurationOrDone(t *testing.T) {
 }
 
 func TestHostResultsDetermineTheExitCode(t *testing.T) {
-	for states, test := range map[string]struct {
-		code int
-		text string
+	type hosts = map[string]verdict.State
+	for _, test := range []struct {
+		states hosts
+		code   int
+		text   string
 	}{
-		"done,done":                       {exitDone, ""},
-		"done,no handler":                 {exitDone, ""},
-		"no handler,no handler":           {exitFailed, "no host has a handler"},
-		"":                                {exitFailed, "no host has a handler"},
-		"done,not received,running":       {exitSilent, "handlers are not done on c; not received by b"},
-		"failed,not received,done":        {exitFailed, "handlers failed on a; not received by b"},
-		"not run,done":                    {exitFailed, "handlers never run on a"},
-		"unknown,done":                    {exitSilent, "received, but no result from a"},
-		"failed,not run,running,not sent": {exitFailed, "handlers failed on a; handlers never run on b; handlers are not done on c"},
+		{hosts{"a": verdict.Done, "b": verdict.NoHandler}, exitDone, ""},
+		{hosts{"a": verdict.NoHandler, "b": verdict.NoHandler}, exitFailed, "no host has a handler"},
+		{nil, exitFailed, "no host has a handler"},
+		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, exitSilent, "handlers are not done on c; not received by b"},
+		{hosts{"a": verdict.Failed, "b": verdict.NotReceived}, exitFailed, "handlers failed on a; not received by b"},
+		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, exitFailed, "handlers never run on a, b"},
+		{hosts{"a": verdict.Received, "b": verdict.Done}, exitSilent, "received, but no result from a"},
 	} {
-		var hosts []client.HostResult
-		for i, state := range strings.FieldsFunc(states, func(r rune) bool { return r == ',' }) {
-			hosts = append(hosts, client.HostResult{Node: string(rune('a' + i)), State: state})
-		}
-		err := resultError("00", hosts)
 		code, text := exitDone, ""
-		if err != nil {
+		if err := resultError("00", test.states); err != nil {
 			code, text = exitCode(err), err.Error()
 		}
 		if code != test.code || !strings.Contains(text, test.text) {
-			t.Errorf("%s: got %d, %q, want %d, %q", states, code, text, test.code, test.text)
+			t.Errorf("%v: got %d, %q, want %d, %q", test.states, code, text, test.code, test.text)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -69,6 +70,24 @@ var usageExitErrors = []error{
 	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock,
 }
 
+// codedError is an error that has its own exit code.
+type codedError interface {
+	error
+	CommandExitCode() int
+}
+
+// summaryError returns the error for the result of a command on all hosts, or nil. The error wraps incomplete if no
+// host has failed.
+func summaryError(sum verdict.Summary, incomplete error) error {
+	switch sum.Exit {
+	case verdict.Success:
+		return nil
+	case verdict.Incomplete:
+		return problem.New(fmt.Errorf("%w: %s", incomplete, sum.Text), "{}", sum.Hint)
+	}
+	return problem.New(errors.New(sum.Text), "{}", sum.Hint)
+}
+
 // exitCode returns the exit code for the error of a command.
 func exitCode(err error) int {
 	switch {
@@ -79,8 +98,8 @@ func exitCode(err error) int {
 	case errors.Is(err, errForbidden):
 		return exitForbidden
 	}
-	if failed, ok := errors.AsType[*actionError](err); ok {
-		return failed.code
+	if failed, ok := errors.AsType[codedError](err); ok {
+		return failed.CommandExitCode()
 	}
 	if answer, ok := errors.AsType[*connect.Error](err); ok {
 		switch answer.Code() {

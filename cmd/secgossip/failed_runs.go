@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -85,7 +83,7 @@ func (s *session) failingRuns(ctx context.Context, view clusterView, hosts []str
 	var all []failingRun
 	add := func(node string, runs []*secgossipv1.Run) {
 		for _, run := range runs {
-			all = append(all, viewOfFailedRun(node, viewOfRun(run)))
+			all = append(all, viewOfFailedRun(node, viewOfRun(run), s.askActionOutput(ctx, node, run)))
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == view.Health.Node })
@@ -97,8 +95,12 @@ func (s *session) failingRuns(ctx context.Context, view clusterView, hosts []str
 		add(view.Health.Node, answer.GetRuns())
 	}
 	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, view.memberViews()) == nil {
-		if err := s.queryHandlerRuns(ctx, others, req, add); err != nil {
+		asked, err := question.Ask(ctx, s.sendQuestion, question.Runs{Nodes: others, Filter: req})
+		if err != nil {
 			return nil, err
+		}
+		for node, runs := range asked.ByHost {
+			add(node, runs)
 		}
 	}
 	return mergeFailedRuns(all), nil
@@ -123,26 +125,17 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	return joined
 }
 
-// queryHandlerRuns queries hosts for their handler runs. All members must support the query; see checkVersions.
-func (s *session) queryHandlerRuns(
-	ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest,
-	take func(node string, runs []*secgossipv1.Run),
-) error {
-	question, err := proto.Marshal(req)
-	if err != nil {
-		return err
+// askActionOutput returns the output of the action that has failed in a run. Only the query for a name returns it.
+func (s *session) askActionOutput(ctx context.Context, node string, run *secgossipv1.Run) []byte {
+	if s.operator == nil || run.GetName() == "" {
+		return nil
 	}
-	_, err = s.Ask(ctx, rpcauth.QueryRequest{
-		Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout),
-	}, client.QueryCallbacks{
-		Replied: func(r client.Reply) {
-			answer := new(secgossipv1.ListRunsResponse)
-			if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil {
-				take(r.Node, answer.GetRuns())
-			}
-		},
-	})
-	return err
+	for _, output := range s.askForOutput(ctx, run.GetName(), node)[node].GetRuns() {
+		if output.GetId() == run.GetEventId() && output.GetHandler() == run.GetHandler() && !output.GetActive() {
+			return output.GetActionOutput()
+		}
+	}
+	return nil
 }
 
 // runsOfHost queries one host for its handler runs.
@@ -152,17 +145,15 @@ func (s *session) runsOfHost(
 	if err := s.checkMemberVersions(ctx, runsMinorVersion); err != nil {
 		return nil, err
 	}
-	answered := false
-	err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, hostRuns []*secgossipv1.Run) {
-		runs, answered = hostRuns, true
-	})
+	asked, err := question.Ask(ctx, s.sendQuestion, question.Runs{Nodes: []string{host}, Filter: req})
+	runs, answered := asked.ByHost[host]
 	if err == nil && !answered {
 		err = silentNodesError([]string{host}, "{} shows whether it is alive", problem.Here("secgossip members"))
 	}
 	return runs, err
 }
 
-func viewOfFailedRun(node string, run runView) failingRun {
+func viewOfFailedRun(node string, run runView, actionOutput []byte) failingRun {
 	view := failingRun{
 		Nodes: []string{safeText(node)}, Event: safeText(run.eventText()),
 		Begin: run.Begin, Result: safeText(run.resultText()), Notes: []string{},
@@ -171,7 +162,7 @@ func viewOfFailedRun(node string, run runView) failingRun {
 		view.Result += ", but something was refused"
 	}
 	var parts []string
-	for _, output := range []string{string(run.Stdout), string(run.Stderr)} {
+	for _, output := range []string{string(run.Stdout), string(run.Stderr), string(actionOutput)} {
 		if output = strings.Trim(output, "\r\n"); output != "" {
 			parts = append(parts, outputText(output))
 		}

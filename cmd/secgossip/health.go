@@ -75,7 +75,9 @@ func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv
 	if s.isClientOnly {
 		nameHostInFixes(a.problems, a.info.GetSections()["agent"].GetValues()["name"])
 	}
-	return healthOf(a, time.Now()), a.members, nil
+	health := healthOf(a, time.Now())
+	s.completeRollbacks(ctx, health.Warnings)
+	return health, a.members, nil
 }
 
 // problemsOfOldAgent derives problems from the other responses of an agent that lacks ListProblems. It adds a

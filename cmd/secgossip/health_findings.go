@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // This file holds the findings that the command line adds to the problems of an agent, or changes.
@@ -83,4 +85,28 @@ func isFixedOnHost(p *secgossipv1.Problem) bool {
 		}
 	}
 	return codeOf(p) == problem.RootOnHost.Code // the fix for a backup has no command
+}
+
+// completeRollbacks puts the stored texts into the rollback commands of warnings, if the client may read them. Hosts
+// send a placeholder, because clients without that right also see their warnings.
+func (s *session) completeRollbacks(ctx context.Context, warnings []doctor.Finding) {
+	isFailedRun := func(w doctor.Finding) bool {
+		return w.Code == problem.HandlerFailed.Code || w.Code == problem.ValueFailed.Code
+	}
+	if !slices.ContainsFunc(warnings, isFailedRun) ||
+		s.operator != nil && !s.isGranted(rpcauth.FireEvent, rpcauth.Monitor) {
+		return
+	}
+	listed, _ := s.ListValues(ctx, new(secgossipv1.ListValuesRequest)) // after an error, the placeholders stay
+	var pairs []string
+	for _, v := range listed.GetValues() {
+		if name := safeText(v.GetName()); !v.GetRevoked() {
+			pairs = append(pairs, problem.RollbackCommand(name),
+				commandWithText(string(v.GetText()), "set", "--wait", name))
+		}
+	}
+	complete := strings.NewReplacer(pairs...).Replace
+	for i, w := range warnings {
+		warnings[i].NextStep, warnings[i].Fix = complete(w.NextStep), w.Fix.Map(complete)
+	}
 }

@@ -9,14 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
-	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 const (
@@ -30,18 +26,11 @@ const (
 // handlerSearch holds the answers of the hosts that have no handler for a name, keyed by host.
 type handlerSearch map[string]*secgossipv1.ValueProgress
 
-// askAboutName passes the answers to rpcauth.ValueQuery to take, until take returns false. The grant for an event
+// askAboutName passes the answers to a question.Value to take, until take returns false. The grant for an event
 // allows this query. It ignores errors, because the answers only improve a message.
 func (s *session) askAboutName(ctx context.Context, name string, take func(string, *secgossipv1.ValueProgress) bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(name), Timeout: explanationTimeout}
-	_, _ = s.Ask(ctx, query, client.QueryCallbacks{Replied: func(r client.Reply) {
-		answer := new(secgossipv1.ValueProgress)
-		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil && !take(r.Node, answer) {
-			cancel()
-		}
-	}})
+	_, _ = question.AskUntil(ctx, s.sendQuestion, question.Value{Name: name, Timeout: explanationTimeout},
+		func(node string, answer *secgossipv1.ValueProgress) bool { return !take(node, answer) })
 }
 
 // explainMissingHandlers prints why the hosts in without have no handler for name. hosts is the number of all
@@ -58,9 +47,6 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 		return len(search) < len(without)
 	})
 	isExplained := e.warnOfUnusedFiles(search)
-	if !isExplained && !(len(without) == 1 && s.isAloneInRole(ctx, without[0])) {
-		e.warnOfMissingHandler(name, hosts, without)
-	}
 	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
 		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", safeText(name), safeText(similar)))
 		isExplained = true
@@ -70,24 +56,6 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 
 // roleTag is the tag that names the purpose of a host by convention.
 const roleTag = "role"
-
-// isAloneInRole reports whether a host has a role that no other member has. It returns false if the client may not
-// read the tags.
-func (s *session) isAloneInRole(ctx context.Context, node string) bool {
-	if !s.isGranted(rpcauth.MembersRead) {
-		return false
-	}
-	listed, _ := rpc.CallWithTimeout(ctx, s.timeout, s.ListMembers, new(secgossipv1.ListMembersRequest))
-	role, otherRoles := "", make(map[string]bool)
-	for _, m := range listed.GetMembers() {
-		if m.GetName() == node {
-			role = m.GetTags()[roleTag]
-		} else {
-			otherRoles[m.GetTags()[roleTag]] = true
-		}
-	}
-	return role != "" && !otherRoles[role]
-}
 
 // dropHintIf returns err without its general hint if the command has already printed the specific fix.
 func dropHintIf(isExplained bool, err error) error {
@@ -101,7 +69,7 @@ func dropHintIf(isExplained bool, err error) error {
 func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string) {
 	search, isHandled := make(handlerSearch), false
 	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
-		search[node], isHandled = answer, isHandled || answer.GetState() != reconcile.StateNoHandler
+		search[node], isHandled = answer, isHandled || !verdict.LacksValueHandler(answer)
 		return !isHandled
 	})
 	if isHandled {

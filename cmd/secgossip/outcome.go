@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +21,8 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // hostOutcome counts the handler runs of one host for an event.
@@ -32,6 +34,53 @@ type hostOutcome struct {
 	DroppedCount uint32 `json:"dropped"` // handlers that will never run, because their queues were full
 	RemovedCount uint32 `json:"removed"` // handlers that will never run, because a reload removed them
 	MissedCount  uint32 `json:"missed"`  // 1 if the event expired first, or a restart interrupted its handlers
+
+	Verdict string `json:"verdict"` // see verdict.Host.Label
+}
+
+func newHostOutcome(node string, o outcome.Outcome) hostOutcome {
+	return hostOutcome{
+		node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount,
+		verdict.OfEvent(o).Label,
+	}
+}
+
+func (h hostOutcome) judge() verdict.Host {
+	return verdict.OfEvent(outcome.Outcome{
+		WaitingCount: h.WaitingCount, Runs: h.Runs, Failures: h.Failures,
+		DroppedCount: h.DroppedCount, RemovedCount: h.RemovedCount, MissedCount: h.MissedCount,
+	})
+}
+
+// outcomeView is the result of an event on all hosts, and the JSON output of `handlers outcome`.
+type outcomeView struct {
+	Hosts        []hostOutcome `json:"hosts"`
+	MissingNodes []string      `json:"missing"`
+
+	States map[string]verdict.State `json:"-"` // of all these hosts
+}
+
+// update replaces the answers. A failure stays if its host has gone down or has left since.
+func (v *outcomeView) update(hosts []hostOutcome, silent []string) {
+	states := make(map[string]verdict.State)
+	for _, node := range silent {
+		states[node] = verdict.NoAnswer
+	}
+	for node, before := range v.States {
+		if before != verdict.NoAnswer && verdict.Outcome.Exit(before) == verdict.Incomplete {
+			states[node] = cmp.Or(states[node], verdict.Gone)
+		} else if verdict.Outcome.Exit(before) == verdict.Failure {
+			states[node] = before
+		}
+	}
+	missing := maps.Clone(states)
+	for _, h := range hosts {
+		delete(missing, h.Node)
+		if states[h.Node] = h.judge().State; states[h.Node] == verdict.Running && v.States[h.Node] == verdict.Blocked {
+			states[h.Node] = verdict.Blocked
+		}
+	}
+	v.Hosts, v.States, v.MissingNodes = hosts, states, append([]string{}, slices.Sorted(maps.Keys(missing))...)
 }
 
 func newOutcomeCmd(e *env) *cobra.Command {
@@ -47,22 +96,32 @@ func newOutcomeCmd(e *env) *cobra.Command {
 				return err
 			}
 			return useSession(e.connect, func(s *session) error {
-				hosts, missing, err := s.awaitOutcome(cmd.Context(), id, wait)
-				if err != nil {
-					return s.explainCallError(err)
-				}
-				if !slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h != hostOutcome{Node: h.Node} }) {
-					e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was " +
-						"coalesced, or no handler matches it")
-				}
-				view := map[string]any{"hosts": hosts, "missing": append([]string{}, missing...)}
-				err = e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(hosts)) })
-				return cmp.Or(err, outcomeError(args[0], hosts, missing))
+				return interruptibly(cmd.Context(), func(ctx context.Context) error {
+					return e.showOutcome(ctx, s, id, wait)
+				})
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all runs have ended")
 	return cmd
+}
+
+func (e *env) showOutcome(ctx context.Context, s *session, id outcome.ID, wait bool) error {
+	view, err := s.awaitOutcome(ctx, id, wait)
+	if err != nil && (ctx.Err() == nil || view.States == nil) {
+		return s.explainStreamEnd(err)
+	}
+	switch unknown := verdict.ListHosts(view.States, verdict.NoRecord); {
+	case len(unknown) == len(view.Hosts):
+		e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was " +
+			"coalesced, or no handler matches it")
+	case len(unknown) > 0:
+		e.warn(fmt.Sprintf("the result on %s is unknown: no handler has matched, or the host never had the event or "+
+			"has lost its record", safeText(strings.Join(unknown, ", "))))
+	}
+	err = e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(view.Hosts)) })
+	about := verdict.Subject{ID: hex.EncodeToString(id[:])}
+	return cmp.Or(err, summaryError(verdict.Outcome.Summarize(about, view.States), errNotReached))
 }
 
 func parseEventID(text string) (id outcome.ID, err error) {
@@ -74,32 +133,34 @@ func parseEventID(text string) (id outcome.ID, err error) {
 	return outcome.ID(raw), nil
 }
 
-// awaitOutcome queries all hosts for the outcome of an event. If wait is true, it waits until all
-// handlers have finished or the timeout has passed.
-func (s *session) awaitOutcome(
-	ctx context.Context, id outcome.ID, wait bool,
-) (hosts []hostOutcome, missing []string, err error) {
+// awaitOutcome asks all hosts for the outcome of an event. If wait is true, it waits until all results are known or
+// the timeout has passed. With an error, it returns the latest answers.
+func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (view outcomeView, err error) {
 	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
-		return nil, nil, err
+		return view, err
 	}
+	isSettled := make(map[string]bool)
+	isRunning := func(h hostOutcome) bool { return view.States[h.Node].IsPending() && !isSettled[h.Node] }
 	for deadline := time.Now().Add(s.timeout); ; {
-		all, missing, err := s.queryOutcomes(ctx, []outcome.ID{id})
+		all, silent, err := s.queryOutcomes(ctx, []outcome.ID{id})
 		if err != nil {
-			return nil, nil, err
+			return view, err
 		}
-		hosts = all[0]
-		isRunning := slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h.WaitingCount > 0 })
-		left := time.Until(deadline)
-		switch {
-		case !wait || !isRunning && len(missing) == 0 || ctx.Err() != nil || left <= 0:
-			return hosts, missing, nil
-		case isRunning:
-			event := client.Event{ID: hex.EncodeToString(id[:])}
-			if _, err := s.WaitWith(ctx, event, client.WaitOptions{Limit: left}); err != nil {
-				return nil, nil, err
+		view.update(all[0], silent)
+		switch left := time.Until(deadline); {
+		case wait && left > 0 && slices.ContainsFunc(view.Hosts, isRunning):
+			options := client.WaitOptions{Limit: left, Reconnect: true, OnVerdict: func(node string, v client.Verdict) {
+				if !v.State.IsPending() {
+					view.States[node], isSettled[node] = v.State, v.State != verdict.NoHandler
+				}
+			}}
+			if _, err := s.WaitWith(ctx, client.Event{ID: hex.EncodeToString(id[:])}, options); err != nil {
+				return view, err
 			}
-		default:
+		case wait && left > 0 && len(silent) > 0:
 			retry.Sleep(ctx, min(left, missingHostPause))
+		default:
+			return view, nil
 		}
 	}
 }
@@ -110,25 +171,13 @@ func (s *session) queryOutcomes(
 	ctx context.Context, ids []outcome.ID,
 ) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
-		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion(ids), Timeout: min(s.timeout, outcomeTimeout),
-	}, client.QueryCallbacks{
-		Replied: func(r client.Reply) {
-			answer, err := outcome.DecodeAnswer(r.Payload, len(ids))
-			if r.Kind != client.Answer || err != nil {
-				return
-			}
-			for i, o := range answer {
-				all[i] = append(all[i], hostOutcome{
-					r.Node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount,
-				})
-			}
-		},
-	})
-	for _, hosts := range all {
-		slices.SortFunc(hosts, func(a, b hostOutcome) int { return strings.Compare(a.Node, b.Node) })
+	asked, err := question.Ask(ctx, s.sendQuestion, question.Outcome{IDs: ids})
+	for _, node := range slices.Sorted(maps.Keys(asked.ByHost)) {
+		for i, counts := range asked.ByHost[node] {
+			all[i] = append(all[i], newHostOutcome(node, counts))
+		}
 	}
-	return all, missing, err
+	return all, asked.Silent, err
 }
 
 // missingHostPause is the pause between two queries if only silent hosts remain.
@@ -178,56 +227,4 @@ func outcomeRows(hosts []hostOutcome) [][]string {
 				fmt.Sprint(h.Failures), fmt.Sprint(h.DroppedCount), fmt.Sprint(h.RemovedCount),
 			}
 		})
-}
-
-// outcomeError returns the error for the exit code of `handlers outcome`.
-func outcomeError(id string, hosts []hostOutcome, missing []string) error {
-	where := func(holds func(hostOutcome) bool) []string {
-		return namesWhere(hosts, func(h hostOutcome) (string, bool) { return h.Node, holds(h) })
-	}
-	var problems hostProblems
-	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
-		"see what they wrote: on that host, {}", problem.OnOther("secgossip handlers runs --event {1}", id))
-	problems.add("handlers did not run on %s: too many events waited for them, its client was evicted, "+
-		"or a later event or value replaced it",
-		where(func(h hostOutcome) bool { return h.DroppedCount > 0 }),
-		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
-	problems.add("handlers did not run on %s: a reload has removed them",
-		where(func(h hostOutcome) bool { return h.RemovedCount > 0 }),
-		"fire the event again if other handlers have replaced them")
-	problems.add("the agent was restarted before the handlers were done on %s",
-		where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs > 0 }),
-		"fire the event again if its handlers can be repeated")
-	problems.add("%s received it too late: it had expired",
-		where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs == 0 }),
-		"fire the event again if it still matters; `event --ttl` gives hosts more time")
-	if len(problems.texts) > 0 {
-		return problems.asError(nil)
-	}
-	missing = append(missing, where(func(h hostOutcome) bool { return h.WaitingCount > 0 })...)
-	return silentNodesError(missing, "their handlers may still run: ask again, or look at these hosts")
-}
-
-// hostProblems collects the problems of an event, each with its hosts and a hint.
-type hostProblems struct {
-	texts []string
-	hints []problem.Fix
-}
-
-// add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node names.
-func (p *hostProblems) add(text string, nodes []string, next string, args ...any) bool {
-	if len(nodes) > 0 {
-		p.texts = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", ")))
-		p.hints = append(p.hints, problem.Do(next, args...))
-	}
-	return len(nodes) > 0
-}
-
-// asError combines all problems into one error, which wraps kind unless kind is nil.
-func (p *hostProblems) asError(kind error) error {
-	err := errors.New(strings.Join(p.texts, "; "))
-	if kind != nil {
-		err = fmt.Errorf("%w: %w", kind, err)
-	}
-	return problem.New(err, "{}", problem.Join("\n", p.hints...))
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 func TestOutcomesDetermineTheExitCode(t *testing.T) {
@@ -21,7 +23,9 @@ func TestOutcomesDetermineTheExitCode(t *testing.T) {
 		{"one was removed", hostOutcome{RemovedCount: 1}, nil, exitFailed, "handlers did not run on a: a reload has removed them"},
 	} {
 		test.host.Node = "a"
-		err := outcomeError("00", []hostOutcome{test.host, {Node: "c", Runs: 1}}, test.missing)
+		var view outcomeView
+		view.update([]hostOutcome{test.host, {Node: "c", Runs: 1}}, test.missing)
+		err := summaryError(verdict.Outcome.Summarize(verdict.Subject{}, view.States), errNotReached)
 		code, text := exitDone, ""
 		if err != nil {
 			code, text = exitCode(err), err.Error()

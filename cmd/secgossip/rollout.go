@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -61,34 +63,6 @@ func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 	return nil
 }
 
-// rolloutOptions returns options that print the result and output of each host when it finishes. Call finish
-// after the rollout. finish returns the hosts whose failed runs were printed.
-func (e *env) rolloutOptions(
-	ctx context.Context, s *session, name string, hosts int, limit time.Duration,
-) (options client.RolloutOptions, finish func(client.Rollout) (printedNodes []string)) {
-	output := e.newRunPrinter(s, name)
-	stopOutput := output.follow(ctx, "")
-	runOf := func(h client.RolloutHost) hostRun { return hostRun{node: h.Node, id: h.EventID, state: h.State} }
-	finish = func(r client.Rollout) []string {
-		stopOutput()
-		runs := convertAll(r.Hosts, runOf)
-		output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
-		output.mu.Lock()
-		defer output.mu.Unlock()
-		return namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
-			return h.Node, output.hasPrintedFailure(h.Node)
-		})
-	}
-	return client.RolloutOptions{Hosts: hosts, Limit: limit, OnChange: func(h client.RolloutHost) {
-		e.recordChange("the rollout of %s has begun, and starts no further step", name)
-		run := runOf(h)
-		if output.noteRun(run); !run.mayBeActive() && h.State != client.StateWaiting {
-			output.print(fmt.Sprintf("%s  %-6s %4.1f s", safeText(h.Node), h.State, h.Duration.Seconds()))
-			output.printRuns(ctx, []hostRun{run})
-		}
-	}}, finish
-}
-
 func hasSteps(r client.Rollout) bool {
 	return slices.ContainsFunc(r.Hosts, func(h client.RolloutHost) bool { return h.EventID != "" })
 }
@@ -98,9 +72,13 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	hosts int, limit time.Duration,
 ) error {
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
-	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
-	rollout, err := s.FireRolling(ctx, req, options)
-	printedNodes := finish(rollout)
+	printer := e.newRolloutPrinter(s, req.Name, limit, false)
+	rollout, err := printer.run(ctx, hosts, func(options client.RolloutOptions) (client.Rollout, error) {
+		return s.FireRolling(ctx, req, options)
+	})
+	if errors.Is(err, verdict.ErrNoTarget) {
+		err = nil // the rollout has not stopped
+	}
 	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
 		return s.explainCallError(err)
 	}
@@ -115,66 +93,75 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	if len(req.Nodes) == 0 {
 		e.noteVanishedHosts(ctx, s, req.Name)
 	}
-	off := namesWhere(results, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateOff })
 	switch {
+	case ctx.Err() != nil:
+		return problem.New(ctx.Err(), "the other hosts keep their state")
+	case errors.Is(err, client.ErrRolloutOvertaken):
+		return problem.New(err, "the other hosts keep their state")
 	case errors.Is(err, client.ErrRolloutStopped):
-		next := append(stepHints(rollout, printedNodes, "--wait=done:20m"), problem.Do(
-			"the other hosts keep their state"))
-		return problem.New(err, "{}", problem.Join("\n", next...))
+		next := append(printer.listHints(rollout), problem.Do("the other hosts keep their state"))
+		return problem.New(explainStop(err, rollout), "{}", problem.Join("\n", next...))
 	case err != nil:
 		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
 	case len(results) == 0:
 		return noTargetError()
-	case len(off) > 0:
-		return silentNodesError(off, "these hosts are off and get no event; fire it with --node when they are back")
 	}
-	return resultError("", results)
+	return cmp.Or(offHostsError(rollout), resultError("", statesOfRollout(rollout)))
 }
 
-// stepHints returns advice for the hosts that have stopped a rollout. longerWait is the flag that extends a step.
-func stepHints(r client.Rollout, printedNodes []string, longerWait string) (hints []problem.Fix) {
-	for _, h := range r.Hosts {
-		switch h.State {
-		case client.StateFailed:
-			if !slices.Contains(printedNodes, h.Node) {
-				hints = append(hints, problem.Do("on that host, {} shows the output",
-					problem.OnOther("secgossip handlers runs --event {1}", h.EventID)))
-			}
-		case client.StateRunning:
-			hints = append(hints, problem.Do(
-				"the run goes on, unless its host has failed; if it needs more time, use {}", longerWait))
-		case client.StateNotReceived:
-			hints = append(hints, problem.Do("a host that is back before the event of its step expires runs it then"))
-		}
+// offHostsError returns the error for the hosts that are off at the end of a complete `event --rolling`, or nil.
+func offHostsError(r client.Rollout) error {
+	var hints []problem.Fix
+	off := verdict.ListHosts(statesOfRollout(r), verdict.Off)
+	lost := namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+		return h.Node, h.Verdict.State == verdict.Off && h.EventID != ""
+	})
+	if len(lost) > 0 {
+		hints = append(hints, problem.Do("{} went down after a successful step; the event may be the cause",
+			strings.Join(lost, ", ")))
 	}
-	return slices.CompactFunc(hints, problem.Fix.Equal)
+	if len(lost) < len(off) {
+		hints = append(hints,
+			problem.Do("hosts that are off or unknown get no event; fire it with --node when they are back"))
+	}
+	return silentNodesError(off, "{}", problem.Join("\n", hints...))
+}
+
+// explainStop adds the causes to the error of a stopped rollout that its table does not show.
+func explainStop(err error, r client.Rollout) error {
+	states := statesOfRollout(r)
+	maps.DeleteFunc(states, func(_ string, s verdict.State) bool { return s != verdict.Gone && s != verdict.Blocked })
+	if len(states) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %s", err, verdict.Event.Summarize(verdict.Subject{}, states).Text)
 }
 
 // setRolling runs `set --rolling`.
 func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueRequest,
 	hosts int, limit time.Duration,
 ) error {
-	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
-	rollout, err := s.SetRolling(ctx, req.Name, req.Text, options)
-	printedNodes := finish(rollout)
+	printer := e.newRolloutPrinter(s, req.Name, limit, true)
+	rollout, err := printer.run(ctx, hosts, func(options client.RolloutOptions) (client.Rollout, error) {
+		return s.SetRolling(ctx, req.Name, req.Text, options)
+	})
 	if err != nil {
 		if hasSteps(rollout) || errors.Is(err, client.ErrRolloutStopped) {
-			if err := e.printStoppedRollout(ctx, s, req, rollout); err != nil {
+			if err := e.printStoppedRollout(context.WithoutCancel(ctx), s, req, rollout); err != nil {
 				return err
 			}
 		}
-		return explainStoppedRollout(s.explainStreamEnd(err), req, rollout, printedNodes)
+		if ctx.Err() != nil && hasSteps(rollout) {
+			return problem.New(err, "to finish, run the command again; {}",
+				problem.Join("\n", printer.listRollbackHints(rollout)...))
+		}
+		return printer.explainSetError(s.explainStreamEnd(err), rollout)
 	}
 	e.recordChange("the value of %s was changed", req.Name)
-	older := namesWhere(rollout.Hosts, func(h client.RolloutHost) (string, bool) { return safeText(h.Node), h.IsOlder })
-	if len(older) > 0 {
-		e.warn(fmt.Sprintf("an older version runs the handlers again for the value on %s; upgrade it there",
-			strings.Join(older, ", ")))
-	}
 	view := newValueView(rollout.Value)
 	view.ReplacedValue, view.steps = newValueView(rollout.ReplacedValue), rollout.Hosts
 	e.printText("%s", view.summary())
-	return e.awaitValue(ctx, s, rollout.Value, view, limit)
+	return e.awaitValue(ctx, s, verdict.Set, rollout.Value, view, limit)
 }
 
 // printStoppedRollout prints for each host the text that it runs, and its state in the rollout.
@@ -182,7 +169,7 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 	view := stoppedValueView{Name: req.Name, Value: string(req.Text), IsStopped: true, Present: newValueView(r.Value)}
 	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // optional details
 	for _, h := range r.Hosts {
-		host := hostValueView{Node: h.Node}
+		host := hostValueView{Node: h.Node, Verdict: h.Verdict.Label}
 		if i := slices.IndexFunc(reports, func(p client.HostProgress) bool { return p.Node == h.Node }); i >= 0 {
 			p := reports[i]
 			host.Value, host.Failure, host.FailedValue = string(p.Text), p.Failure, string(p.FailedText)
@@ -191,6 +178,9 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 		if h.State == client.StateFailed && host.FailedValue == view.Value {
 			host.Reason = host.Failure
 		}
+		if h.Verdict.State == verdict.Blocked {
+			host.Reason = "queued, but the handler cannot run"
+		}
 		view.Hosts = append(view.Hosts, host)
 	}
 	return e.printResult(view, func(w io.Writer) {
@@ -198,25 +188,26 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 	})
 }
 
-// explainStoppedRollout adds the current value and a rollback command to an error of SetRolling.
-func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout, printedNodes []string) error {
+// explainSetError adds the current value and a rollback command to an error of SetRolling.
+func (p *rolloutPrinter) explainSetError(err error, r client.Rollout) error {
+	if _, hasHint := errors.AsType[*problem.Problem](err); hasHint {
+		return err
+	}
 	if !errors.Is(err, client.ErrRolloutStopped) {
-		return explainValueError(err, req.Name)
+		return explainValueError(err, p.name)
 	}
-	next := stepHints(r, printedNodes, "--timeout 20m")
-	present := newValueView(r.Value)
-	if present == nil {
-		next = append(next, problem.Do("to go back, run {}",
-			problem.Here("secgossip set --wait {1} EARLIER-TEXT", req.Name)))
-		return problem.New(fmt.Errorf("%w; %s has no value", err, req.Name), "{}", problem.Join("\n", next...))
+	text, next := safeText(string(r.Value.GetText())), append(p.listHints(r), p.listRollbackHints(r)...)
+	state := "is still " + text
+	switch isOvertaken := errors.Is(err, client.ErrRolloutOvertaken); {
+	case r.Value == nil && isOvertaken:
+		state, next = "has no value", p.listRollbackHints(r)
+	case r.Value == nil:
+		state = "has no value"
+	case isOvertaken:
+		state = "is " + text
+		next = []problem.Fix{
+			problem.Do("{} checks that all hosts run it", problem.Here("secgossip get --wait {1}", p.name)),
+		}
 	}
-	verb := "is still"
-	if errors.Is(err, client.ErrRolloutOvertaken) {
-		verb, next = "is", []problem.Fix{problem.Do("{} checks that all hosts run it",
-			problem.Here("secgossip get --wait {1}", req.Name))}
-	} else {
-		next = append(next, problem.Do("to go back, run {}", problem.Here(present.setCommand("--wait"))))
-	}
-	return problem.New(fmt.Errorf("%w; %s %s %s", err, req.Name, verb, safeText(present.Value)),
-		"{}", problem.Join("\n", next...))
+	return problem.New(fmt.Errorf("%w; %s %s", explainStop(err, r), p.name, state), "{}", problem.Join("\n", next...))
 }

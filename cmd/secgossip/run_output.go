@@ -2,22 +2,19 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
-	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 const (
@@ -146,11 +143,12 @@ func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
 // printHosts asks hosts once for their runs, and prints the new parts. isLast is set if the wait has ended.
 func (p *runPrinter) printHosts(ctx context.Context, hosts []hostRun, isLast bool) {
 	var hidden []string
-	for group := range slices.Chunk(hosts, reconcile.MaxOutputHosts) {
-		answers := p.askForOutput(ctx, convertAll(group, func(host hostRun) string { return host.node }))
+	for group := range slices.Chunk(hosts, question.MaxOutputHosts) {
+		nodes := convertAll(group, func(host hostRun) string { return host.node })
+		answers := p.session.askForOutput(ctx, p.name, nodes...)
 		p.mu.Lock()
 		for _, host := range group {
-			if p.printHost(host, answers[host.node], isLast) && !p.hiddenHosts[host.node] {
+			if p.printHost(host, answers[host.node].GetRuns(), isLast) && !p.hiddenHosts[host.node] {
 				p.hiddenHosts[host.node], hidden = true, append(hidden, safeText(host.node))
 			}
 		}
@@ -162,21 +160,25 @@ func (p *runPrinter) printHosts(ctx context.Context, hosts []hostRun, isLast boo
 	}
 }
 
-// askForOutput returns the latest runs of each host that answers.
-func (p *runPrinter) askForOutput(ctx context.Context, nodes []string) map[string][]*secgossipv1.RunOutput {
-	answers := make(map[string][]*secgossipv1.RunOutput)
-	query := rpcauth.QueryRequest{
-		Name: rpcauth.ValueQuery, Payload: []byte(p.name), Nodes: nodes, Ack: true, Timeout: outputTimeout,
+// printBlocked prints why handlers cannot run on the hosts in the state verdict.Blocked.
+func (p *runPrinter) printBlocked(ctx context.Context, states map[string]verdict.State) {
+	nodes := verdict.ListHosts(states, verdict.Blocked)
+	if nodes = nodes[:min(len(nodes), maxFailingHosts)]; len(nodes) == 0 {
+		return
 	}
-	_, err := p.session.Ask(ctx, query, client.QueryCallbacks{Replied: func(r client.Reply) {
-		answer := new(secgossipv1.ValueProgress)
-		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil {
-			answers[r.Node] = answer.GetRuns()
+	asked, _ := question.Ask(ctx, p.session.sendQuestion, question.Value{Name: p.name, Nodes: nodes})
+	for _, node := range nodes {
+		if reason := asked.ByHost[node].GetRollout().GetBlockedReason(); reason != "" {
+			p.printNote(node, "the event waits for a handler: "+reason)
 		}
-	}})
-	if half := len(nodes) / 2; errors.Is(err, client.ErrQuery) && half > 0 { // the names do not fit next to the token
-		answers = p.askForOutput(ctx, nodes[:half])
-		maps.Copy(answers, p.askForOutput(ctx, nodes[half:]))
 	}
-	return answers
+}
+
+// askForOutput returns the answers of hosts with their latest runs for a name. It omits the hosts that do not answer.
+func (s *session) askForOutput(
+	ctx context.Context, name string, nodes ...string,
+) map[string]*secgossipv1.ValueProgress {
+	asked, _ := question.Ask(ctx, s.sendQuestion,
+		question.Value{Name: name, Nodes: nodes, Detail: question.Output, Timeout: outputTimeout})
+	return asked.ByHost
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // This file turns the answers of hosts into lines. Each line names its host and is escaped, because a handler controls
-// its output. The caller of these methods holds runPrinter.mu.
+// its output. The caller of printHost holds runPrinter.mu.
 
 // printHost prints the runs of one host. It reports whether it omitted output that the client may not read.
 func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLast bool) (isHidden bool) {
@@ -43,6 +43,8 @@ func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLa
 
 // hasPrintedFailure reports whether p has already printed a failed run of node.
 func (p *runPrinter) hasPrintedFailure(node string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for key, run := range p.printedRuns {
 		if key.node == node && run.hasNotes {
 			return true

@@ -105,10 +105,12 @@ const (
 	problemLines = 2
 )
 
-// failedRunLines returns the last output lines of failed handlers. A taller terminal gets more lines.
+// failedRunLines returns the last output lines of failed handlers. The runs share their room, because the cause
+// of a failure is often not in the last line. A taller terminal gets more lines.
 func (p page) failedRunLines() (lines []string) {
-	limit := max(1, (p.height-24)/8)
-	for _, run := range p.view.failedRuns[:min(len(p.view.failedRuns), maxProblems)] {
+	runs, room := p.view.failedRuns[:min(len(p.view.failedRuns), maxProblems)], maxProblems*max(2, (p.height-16)/8)
+	for _, run := range runs {
+		limit := room/len(runs) - 1
 		lines = append(lines, fmt.Sprintf("%s, %s, %s:", strings.Join(run.Nodes, ", "), run.Event, run.Result))
 		output := strings.Split(run.Output, "\n")
 		for _, line := range output[max(0, len(output)-limit):] {

@@ -79,8 +79,8 @@ func TestTopShowsTheOutputOfFailedHandlers(t *testing.T) {
 	run := runView{HasStarted: true, Event: "user", Name: "deploy", ExitCode: 1, Stdout: []byte("begin\n"), Stderr: []byte("one\n\tdisk\x1b[2J full\r\n")}
 	other := run
 	other.Stdout = []byte("other\n")
-	p.view.failedRuns = mergeFailedRuns([]failingRun{viewOfFailedRun("d", run), viewOfFailedRun("c", other), viewOfFailedRun("b", run), viewOfFailedRun("b", run)})
-	for height, want := range map[int]string{24: "b, d, user:deploy, exit 1:\n    \"    disk\\x1b[2J full\"\n", 50: "exit 1:\n    begin\n    one\n    \"    disk"} {
+	p.view.failedRuns = mergeFailedRuns([]failingRun{viewOfFailedRun("d", run, nil), viewOfFailedRun("c", other, nil), viewOfFailedRun("b", run, nil), viewOfFailedRun("b", run, nil)})
+	for height, want := range map[int]string{24: "b, d, user:deploy, exit 1:\n    one\n    \"    disk\\x1b[2J full\"\n", 50: "exit 1:\n    begin\n    one\n    \"    disk"} {
 		p.height = height
 		if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, want) {
 			t.Errorf("%d lines: no %q:\n%s", height, want, text)
@@ -130,6 +130,16 @@ func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 	}
 }
 
+func TestTopShowsTheCauseInTheOutputOfAnAction(t *testing.T) {
+	p := topPage(0)
+	run := runView{HasStarted: true, ExitCode: 1, Stderr: []byte("secgossip: error: action: exit code 1\n")}
+	action := "started\ncannot open the database\nexited\nfailed\napp is not healthy\n"
+	p.height, p.view.failedRuns = 24, []failingRun{viewOfFailedRun("a", run, []byte(action))}
+	if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, "cannot open the database") {
+		t.Errorf("the page lacks the cause:\n%s", text)
+	}
+}
+
 // Text from the network is escaped, and the page never exceeds the size of the terminal.
 func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 	p := topPage(3)
@@ -137,7 +147,7 @@ func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 		p.view.Members[0].Name, p.view.Members[1].Tags = text, map[string]string{text: text}
 		p.view.Problem, p.view.MissingEventsReason = strings.Repeat(text, i%2), text
 		p.view.Health.Warnings[0].Description = text
-		p.view.failedRuns = []failingRun{viewOfFailedRun(text, runView{Event: text, Error: text, Stdout: []byte(text)})}
+		p.view.failedRuns = []failingRun{viewOfFailedRun(text, runView{Event: text, Error: text, Stdout: []byte(text)}, nil)}
 		p.view.Events = addEvents(p.view.Events, []*secgossipv1.EventRecord{userRecord(text)})
 		p.width, p.height = i%90, i%40
 		lines := p.lines()

@@ -45,7 +45,7 @@ func (w *watcher) readPageRuns(ctx context.Context, host, id string) ([]ui.Run, 
 		if !isUnsettled || s.operator == nil {
 			continue
 		}
-		for _, output := range (&runPrinter{session: s, name: v.Name}).askForOutput(ctx, []string{host})[host] {
+		for _, output := range s.askForOutput(ctx, v.Name, host)[host].GetRuns() {
 			if id == "" || output.GetId() == id {
 				runs = addRunOutput(runs, v.Name, output)
 			}

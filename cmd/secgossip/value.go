@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -63,13 +64,18 @@ func (v *valueView) describe() string {
 	return fmt.Sprintf("%s, set by %s at %s", safeText(v.Value), safeText(v.SetBy), v.SetAt.UTC().Format(time.RFC3339))
 }
 
-// setCommand returns the command that sets the value again. A text that a terminal or a hint cannot show is written in
-// the $'...' quotes of bash and zsh.
+// setCommand returns the command that sets the value again.
 func (v *valueView) setCommand(flags ...string) string {
-	text := shell.Quote(v.Value)
-	if safeText(v.Value) != v.Value || strings.Contains(v.Value, "`") {
+	return commandWithText(v.Value, slices.Concat([]string{"set"}, flags, []string{safeText(v.Name)})...)
+}
+
+// commandWithText returns a call of secgossip with args, and with value as its last argument. A value that a terminal
+// or a hint cannot show is written in the $'...' quotes of bash and zsh.
+func commandWithText(value string, args ...string) string {
+	text := shell.Quote(value)
+	if safeText(value) != value || strings.Contains(value, "`") {
 		var escaped strings.Builder
-		for _, c := range []byte(v.Value) {
+		for _, c := range []byte(value) {
 			if c < ' ' || c > '~' || strings.IndexByte("'\\`", c) >= 0 {
 				fmt.Fprintf(&escaped, `\x%02x`, c)
 			} else {
@@ -78,10 +84,10 @@ func (v *valueView) setCommand(flags ...string) string {
 		}
 		text = "$'" + escaped.String() + "'"
 	}
-	if strings.HasPrefix(v.Value, "-") {
+	if strings.HasPrefix(value, "-") {
 		text = "-- " + text
 	}
-	return strings.Join(slices.Concat([]string{"secgossip", "set"}, flags, []string{safeText(v.Name), text}), " ")
+	return "secgossip " + strings.Join(args, " ") + " " + text
 }
 
 // explainSetFlag adds a hint to a flag error of `set`, for example if the flag exists only for `event`.
@@ -134,7 +140,9 @@ func newSetCmd(e *env) *cobra.Command {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			return useSession(e.connect, func(s *session) error {
-				return e.setRolling(cmd.Context(), s, req, *rolling, *limit)
+				return interruptibly(cmd.Context(), func(ctx context.Context) error {
+					return e.setRolling(ctx, s, req, *rolling, *limit)
+				})
 			})
 		}
 		if !wait {
@@ -194,7 +202,9 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	view.ReplacedValue, view.OlderNodes = newValueView(answer.GetFormer()), answer.GetOlderNodes()
 	e.printText("%s", view.summary())
 	if wait > 0 {
-		return e.awaitValue(ctx, s, answer.GetValue(), view, wait)
+		return interruptibly(ctx, func(ctx context.Context) error {
+			return e.awaitValue(ctx, s, verdict.Set, answer.GetValue(), view, wait)
+		})
 	}
 	if !req.Unset {
 		e.warnOfUnhandledValue(ctx, s, req.Name)
@@ -203,12 +213,8 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 		return err
 	}
 	return problem.New(fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))),
-		"{}", valuesUpgradeHint)
+		"{}", verdict.Set.Hint(verdict.Subject{}, verdict.TooOld))
 }
-
-var valuesUpgradeHint = problem.Do(
-	"upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with {}",
-	problem.Here("secgossip event --node NODE NAME VALUE"))
 
 // summary returns the line that set and unset print.
 func (v *valueView) summary() string {

@@ -2,19 +2,16 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -107,7 +104,7 @@ func (e *env) showValue(ctx context.Context, s *session, name string) error {
 	}
 	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s is %s.\n", safeText(view.Name), view.describe())
-		writeTable(w, view.hostRows())
+		writeTable(w, view.hostRows(verdict.Get))
 	})
 }
 
@@ -120,20 +117,9 @@ func (e *env) resumeValueWait(ctx context.Context, s *session, name string, limi
 	}
 	view := newValueView(value)
 	e.printText("%s is %s.", safeText(view.Name), view.describe())
-	err = e.awaitValue(ctx, s, value, view, max(time.Until(deadline), min(limit, time.Second)))
-	if view.Hosts == nil || err != nil && !errors.Is(err, errUnanswered) {
-		return err
-	}
-	others := namesWhere(*view.Hosts, func(h hostValueView) (string, bool) {
-		hasOtherText := h.Failure != "" || h.hasOtherRun() || h.Value != "" && h.Value != view.Value
-		return safeText(h.Node), h.State == reconcile.StateDone && hasOtherText
+	return interruptibly(ctx, func(ctx context.Context) error {
+		return e.awaitValue(ctx, s, verdict.Get, value, view, max(time.Until(deadline), min(limit, time.Second)))
 	})
-	if len(others) == 0 {
-		return err
-	}
-	return problem.New(
-		fmt.Errorf("a later event has replaced %s on %s", safeText(view.Value), strings.Join(others, ", ")),
-		"to run it on all hosts again, use {}", problem.Here(view.setCommand("--wait")))
 }
 
 // awaitCurrentValue returns the value of a name. If the agent has just started, it first waits until the agent has

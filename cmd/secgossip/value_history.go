@@ -9,12 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -30,6 +28,8 @@ type pastRunView struct {
 	State  string    `json:"state"`
 	Reason string    `json:"reason,omitempty"`
 	Runs   uint32    `json:"runs"`
+
+	ltime uint64 // zero unless the host reports the Lamport time of the event
 }
 
 // historyView is the JSON output of `get --history`.
@@ -41,23 +41,18 @@ type historyView struct {
 }
 
 func (h *historyView) addHost(node string, progress *secgossipv1.ValueProgress) {
-	if progress.GetRollout() == nil && progress.GetState() != reconcile.StateNoHandler {
+	if progress.GetRollout() == nil && !verdict.LacksValueHandler(progress) {
 		h.OlderNodes = append(h.OlderNodes, node)
 	}
 	for _, run := range progress.GetHistory() {
 		view := pastRunView{
 			Node: node, ID: run.GetId(), Kind: "set", Value: string(run.GetText()), Client: run.GetPrincipal(),
 			Begin: run.GetBegin().AsTime(), Runs: run.GetCount(),
-			State: reconcile.StateRunning, Reason: run.GetFailure(),
+			End: timeOf(run.GetEnd()), State: verdict.OfPastRun(run).State.Word(), Reason: run.GetFailure(),
+			ltime: run.GetLtime(),
 		}
 		if run.GetEvent() {
 			view.Kind = "event"
-		}
-		if run.GetEnd() != nil {
-			view.End, view.State = run.GetEnd().AsTime(), reconcile.StateDone
-		}
-		if view.Reason != "" {
-			view.State = reconcile.StateFailed
 		}
 		h.Runs = append(h.Runs, view)
 	}
@@ -76,19 +71,11 @@ func (s *session) askHistory(ctx context.Context, name string, take func(string,
 		take(listed.GetNode(), listed.GetProgress())
 		return nil, nil
 	}
-	query := rpcauth.QueryRequest{
-		Name: rpcauth.ValueQuery, Payload: []byte(name), Ack: true, Timeout: min(s.timeout, outcomeTimeout),
+	asked, err := question.Ask(ctx, s.sendQuestion, question.Value{Name: name, Detail: question.History})
+	for node, answer := range asked.ByHost {
+		take(node, answer)
 	}
-	addSilent := func(r client.Reply) { silent = append(silent, r.Node) }
-	missing, err := s.Ask(ctx, query, client.QueryCallbacks{Unanswered: addSilent, Replied: func(r client.Reply) {
-		progress := new(secgossipv1.ValueProgress)
-		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, progress) == nil {
-			take(r.Node, progress)
-		} else if r.Kind != client.Ack {
-			addSilent(r)
-		}
-	}})
-	return slices.Compact(slices.Sorted(slices.Values(append(silent, missing...)))), err
+	return asked.Silent, err
 }
 
 // readHistory returns the past runs for a name on all hosts.
@@ -127,47 +114,39 @@ func (e *env) showHistory(ctx context.Context, s *session, name string) error {
 	})
 }
 
-// runGroup holds the runs of one command: a value, an event, or the steps of a rollout.
-type runGroup struct {
-	latest pastRunView
-	nodes  map[string]bool
-	kind   string // "set", "event" or "rolling"
-}
-
-// isNextStep reports whether a run is a further step of the group's rollout. The history does not mark steps,
-// so isNextStep compares the text, the client and the hosts.
-func (g *runGroup) isNextStep(run pastRunView) bool {
-	before := g.latest
-	return before.Kind == "event" && run.Kind == "event" && run.Value == before.Value && run.Client == before.Client &&
-		!g.nodes[run.Node] && run.Begin.Sub(cmp.Or(before.End, before.Begin)) < activity.MaxStepPause
-}
-
-// groupRuns returns the group for the id of each run. The runs are ordered by time.
-func groupRuns(runs []pastRunView) map[string]*runGroup {
-	groups, group := make(map[string]*runGroup), new(runGroup)
+// findRollouts returns the id of the first step for the id of each step, if a rollout has several steps.
+func findRollouts(runs []pastRunView) map[string]string {
+	var events []activity.Change
 	for _, run := range runs {
-		if known := groups[run.ID]; known != nil {
-			group = known
-		} else if group.isNextStep(run) {
-			group.kind = "rolling"
-		} else {
-			group = &runGroup{nodes: make(map[string]bool), kind: run.Kind}
+		if run.Kind == "event" {
+			events = append(events, activity.Change{
+				ID: run.ID, Kind: activity.KindValue, Text: run.Value, Client: run.Client, Time: run.Begin,
+				LTime: run.ltime,
+				Runs:  []activity.Run{{Node: run.Node, ID: run.ID, Begin: run.Begin, End: run.End}},
+			})
 		}
-		groups[run.ID], group.latest, group.nodes[run.Node] = group, run, true
 	}
-	return groups
+	firstSteps := make(map[string]string)
+	for _, change := range activity.Join(events) {
+		for _, run := range change.Runs {
+			if run.ID != change.ID {
+				firstSteps[run.ID], firstSteps[change.ID] = change.ID, change.ID
+			}
+		}
+	}
+	return firstSteps
 }
 
 // historyRows returns one row for all hosts on which a value, an event or a rollout has had the same result.
 func historyRows(runs []pastRunView) [][]string {
-	type key struct {
-		group  *runGroup
-		result string
-	}
-	groups := groupRuns(runs)
+	type key struct{ id, result string }
+	firstSteps := findRollouts(runs)
 	rows, rowOf := [][]string{{"TIME", "VALUE", "BY", "WITH", "RESULT", "NODES"}}, make(map[key]int)
 	var nodes [][]string
 	for _, run := range runs {
+		if first, isStep := firstSteps[run.ID]; isStep {
+			run.ID, run.Kind = first, "rolling"
+		}
 		result := run.State
 		if run.Runs > 1 {
 			result += fmt.Sprintf(" %d times", run.Runs)
@@ -175,13 +154,13 @@ func historyRows(runs []pastRunView) [][]string {
 		if run.Reason != "" {
 			result += ": " + run.Reason
 		}
-		i, isKnown := rowOf[key{groups[run.ID], result}]
+		i, isKnown := rowOf[key{run.ID, result}]
 		if !isKnown {
 			i, nodes = len(nodes), append(nodes, nil)
-			rowOf[key{groups[run.ID], result}] = i
+			rowOf[key{run.ID, result}] = i
 			rows = append(rows, []string{
 				run.Begin.Format(time.RFC3339), cmp.Or(shortenText(run.Value), "-"),
-				safeText(run.Client), groups[run.ID].kind, safeText(result),
+				safeText(run.Client), run.Kind, safeText(result),
 			})
 		}
 		nodes[i] = append(nodes[i], safeText(run.Node))

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -32,5 +34,17 @@ func TestHistoryShowsTheStepsOfARolloutTogether(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLamportTimesSeparateRolloutsFromEvents(t *testing.T) {
+	var runs []pastRunView
+	for i, ltime := range []uint64{10, 20, 10, 30} {
+		runs = append(runs, pastRunView{
+			Node: fmt.Sprint("n", i), ID: fmt.Sprint(i), Kind: "event", Value: "v1", Begin: time.Unix(int64(i), 0), ltime: ltime,
+		})
+	}
+	if got, want := findRollouts(runs), map[string]string{"0": "0", "2": "0"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

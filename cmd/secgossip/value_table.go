@@ -7,7 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // hostValueView is the --json form of the state of one host's handlers for a value.
@@ -15,19 +15,22 @@ type hostValueView struct {
 	Node    string    `json:"node"`
 	Value   string    `json:"value"` // input of the latest successful run; empty if none is known
 	State   string    `json:"state"`
+	Verdict string    `json:"verdict"` // see verdict.Host.Label
 	Reason  string    `json:"reason,omitempty"`
 	NextRun time.Time `json:"next_run,omitzero"`
 
 	Failure     string `json:"failure,omitempty"`      // why the latest run for a value or an event has failed
 	FailedValue string `json:"failed_value,omitempty"` // input of that run
 	stepView
+
+	state verdict.State // zero in a stopped rollout
 }
 
 func (v *valueView) addHosts(hosts []client.HostProgress) {
 	v.Hosts = new(convertAll(hosts, func(h client.HostProgress) hostValueView {
 		host := hostValueView{
 			Node: h.Node, Value: string(h.Text), State: h.State, Reason: h.Reason, NextRun: h.NextRun,
-			Failure: h.Failure, FailedValue: string(h.FailedText),
+			Failure: h.Failure, FailedValue: string(h.FailedText), Verdict: h.Verdict.Label, state: h.Verdict.State,
 		}
 		if i := slices.IndexFunc(v.steps, func(s client.RolloutHost) bool { return s.Node == h.Node }); i >= 0 {
 			host.stepView = newStepView(v.steps[i])
@@ -41,7 +44,8 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
 	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
 		text := orDash(h.Value)
-		if h.Failure != "" || h.State == reconcile.StateFailed || h.State == reconcile.StateRunning || h.hasOtherRun() {
+		if h.Failure != "" || h.State == verdict.WordFailed || h.State == verdict.WordRunning || h.hasOtherRun() ||
+			h.state == verdict.TextUnknown {
 			text = "unknown"
 		}
 		return []string{safeText(h.Node), text, safeText(describe(h))}
@@ -50,24 +54,31 @@ func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]s
 
 // hasOtherRun reports whether Reason describes an active run that is not for the value.
 func (h hostValueView) hasOtherRun() bool {
-	return h.Reason != "" && (h.State == reconcile.StateRunning || h.State == reconcile.StateDone)
+	return h.Reason != "" && (h.state == verdict.Queued || h.state == verdict.Replaced)
 }
 
-func (v *valueView) hostRows() [][]string {
+func (v *valueView) hostRows(command verdict.Command) [][]string {
 	return hostTable(*v.Hosts, func(h hostValueView) string {
 		state := h.describeState(v.Value)
 		switch {
-		case h.State == reconcile.StateDone && h.hasOtherRun():
+		case h.state == verdict.Replaced && h.hasOtherRun():
 			return h.Reason
-		case h.State == reconcile.StateDone && h.Failure != "":
+		case h.state == verdict.Spoiled:
 			return h.describeFailure() + "; not repeated"
-		case h.State == reconcile.StateDone && h.Value == "":
-			state += "; a later event failed or had no payload"
-		case h.State == reconcile.StateDone && h.Value != v.Value:
+		case h.state == verdict.Retrying:
+			state += "; the next run is active"
+		case h.state == verdict.TextUnknown:
+			return "unknown; a later event failed or had no payload"
+		case h.state == verdict.Done && h.Value == "":
+			state += "; a later event had no payload"
+		case h.state == verdict.Replaced:
 			state += "; an event ran afterwards"
-		case h.State == client.StateOff && !v.IsRevoked:
+		case h.state == verdict.Off && h.EventID != "":
+			state += "; went down after its step"
+		case h.state == verdict.Off && command == verdict.Set:
+			// Only a new value allows this promise. Otherwise the host may have completed the value before an event.
 			state += fmt.Sprintf("; runs %s when it returns", v.Value)
-		case h.State == client.StateOlder:
+		case h.state == verdict.TooOld:
 			state += ", ignores values"
 		}
 		return state
@@ -77,7 +88,7 @@ func (v *valueView) hostRows() [][]string {
 // describeState returns the state of the host with its reason. text is the text to which the state refers.
 func (h hostValueView) describeState(text string) string {
 	state := h.State
-	namesText := []string{reconcile.StateFailed, reconcile.StateRunning, reconcile.StateNotRun}
+	namesText := []string{verdict.WordFailed, verdict.WordRunning, verdict.WordNotRun}
 	if slices.Contains(namesText, state) && !h.hasOtherRun() {
 		state += " for " + text
 	}
@@ -87,7 +98,7 @@ func (h hostValueView) describeState(text string) string {
 	if pause := time.Until(h.NextRun); pause > 0 {
 		state += "; next run in " + scalar.FormatDuration(pause.Truncate(time.Second)+time.Second)
 	}
-	if h.Failure != "" && (h.State != reconcile.StateFailed || h.FailedValue != text) {
+	if h.Failure != "" && (h.State != verdict.WordFailed || h.FailedValue != text) {
 		state += "; the latest run " + h.describeFailure()
 	}
 	return state

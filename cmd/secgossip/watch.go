@@ -305,7 +305,7 @@ func isEventFinished(event recordView, hosts []hostOutcome, members []watchedMem
 		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h hostOutcome, name string) int {
 			return cmp.Compare(h.Node, name)
 		})
-		return isLive(m.Status) && (!hasAnswered || hosts[i].WaitingCount > 0)
+		return isLive(m.Status) && (!hasAnswered || hosts[i].judge().State.IsPending())
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -121,7 +122,7 @@ func (v watchedValue) listReports() (reports []activity.Change) {
 			if _, isKnown := indexOf[run.ID]; !isKnown {
 				indexOf[run.ID], reports = len(reports), append(reports, activity.Change{
 					ID: run.ID, Kind: activity.KindValue, Name: v.Name, Text: inputText(past.GetText()),
-					Client: safeText(past.GetPrincipal()), Time: run.Begin,
+					Client: safeText(past.GetPrincipal()), Time: run.Begin, LTime: past.GetLtime(),
 				})
 			}
 			reports[indexOf[run.ID]].Runs = append(reports[indexOf[run.ID]].Runs, run)
@@ -131,14 +132,13 @@ func (v watchedValue) listReports() (reports []activity.Change) {
 }
 
 func pastRunOf(node string, past *secgossipv1.PastRun) activity.Run {
+	judged := verdict.OfPastRun(past)
 	run := activity.Run{
-		Node: node, ID: safeText(past.GetId()), State: activity.Done, Reason: safeText(past.GetFailure()),
+		Node: node, ID: safeText(past.GetId()), State: activity.State(judged.Label), Reason: safeText(judged.Reason),
 		Begin: timeOf(past.GetBegin()), End: timeOf(past.GetEnd()),
 	}
-	if run.Reason != "" {
-		run.State, run.Count = activity.Failed, int(past.GetCount())
-	} else if past.GetEnd() == nil {
-		run.State = activity.Running
+	if judged.State == verdict.Failed {
+		run.Count = int(past.GetCount())
 	}
 	return run
 }
@@ -146,21 +146,13 @@ func pastRunOf(node string, past *secgossipv1.PastRun) activity.Run {
 // runsOfOutcomes returns a run for each host on which a handler has matched the event.
 func runsOfOutcomes(e recordView, hosts []hostOutcome) (runs []activity.Run) {
 	for _, h := range hosts {
-		run := activity.Run{Node: safeText(h.Node), ID: safeText(e.EventID), State: activity.Failed, Begin: e.SeenAt}
-		switch {
-		case h.Failures > 0:
-		case h.WaitingCount > 0:
-			run.State = activity.Running
-		case h.DroppedCount+h.RemovedCount > 0:
-			run.Reason = "dropped before its handler ran"
-		case h.MissedCount > 0:
-			run.Reason = "missed while the agent was off"
-		case h.Runs > 0:
-			run.State = activity.Done
-		default:
-			continue // the host has no handler, was no target, or did not exist yet
+		if judged := h.judge(); judged.State != verdict.NoRecord {
+			runs = append(runs, activity.Run{
+				Node: safeText(h.Node), ID: safeText(e.EventID), State: activity.State(judged.Label),
+				Reason: judged.Reason,
+				Begin:  e.SeenAt,
+			})
 		}
-		runs = append(runs, run)
 	}
 	return runs
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -27,7 +27,7 @@ const (
 	busyPeriod = time.Minute
 	// pausePerAnswer lengthens these pauses in a large cluster, so that the agent receives few answers per second.
 	pausePerAnswer = 10 * time.Millisecond
-	// maxValueQueries limits the concurrent queries. A silent host delays each query by outcomeTimeout.
+	// maxValueQueries limits the concurrent queries. A silent host delays each query by seconds.
 	maxValueQueries = 4
 )
 
@@ -161,7 +161,7 @@ func (v *watchedValue) applyAnswers(
 	handlerRoles := make(map[string]bool) // roles of the hosts that have a handler
 	for _, m := range members {
 		answer := cmp.Or(fresh[m.Name], earlier[m.Name])
-		if v.answers[m.Name] = answer; answer != nil && answer.GetState() != reconcile.StateNoHandler {
+		if v.answers[m.Name] = answer; answer != nil && !verdict.LacksValueHandler(answer) {
 			handlerRoles[m.Tags[roleTag]] = true
 		}
 	}
@@ -170,7 +170,7 @@ func (v *watchedValue) applyAnswers(
 		answer, hasAnswered, role := v.answers[m.Name], fresh[m.Name] != nil, m.Tags[roleTag]
 		host := hostValueOf(safeText(m.Name), answer, stored)
 		switch {
-		case !m.isExpected() || answer.GetState() == reconcile.StateNoHandler:
+		case !m.isExpected() || verdict.LacksValueHandler(answer):
 			continue
 		case answer == nil && !isLive(m.Status) && role != "" && len(handlerRoles) > 0 && !handlerRoles[role]:
 			continue // no host with this role is known to have a handler
@@ -188,31 +188,18 @@ func (v *watchedValue) applyAnswers(
 	v.SetHosts(hosts)
 }
 
-// hostValueOf converts the answer of a host to its state. The latest run decides, even if an event caused
-// that run.
+// hostValueOf converts the answer of a host to its state.
 func hostValueOf(node string, p *secgossipv1.ValueProgress, stored *secgossipv1.Value) activity.HostValue {
-	host := activity.HostValue{Node: node, State: activity.Done, Text: inputText(p.GetCompletedText())}
-	var latest *secgossipv1.PastRun
-	if history := p.GetHistory(); len(history) > 0 {
-		latest = history[len(history)-1]
-		host.Since = pastRunOf(node, latest).Begin
+	judged := verdict.OfValue(p, stored)
+	host := activity.HostValue{
+		Node: node, State: activity.State(judged.Label), Text: inputText([]byte(judged.Text)),
+		Reason: safeText(judged.Reason),
 	}
-	hasValue := stored != nil && p.GetId() == stored.GetId()
-	switch state := p.GetState(); {
-	case latest != nil && latest.GetEnd() == nil:
-		host.State, host.Text = activity.Running, inputText(latest.GetText())
-	case p.GetFailure() != "":
-		host.State, host.Text, host.Reason = activity.Failed, inputText(p.GetFailedText()), safeText(p.GetFailure())
+	if history := p.GetHistory(); len(history) > 0 {
+		host.Since = timeOf(history[len(history)-1].GetBegin())
+	}
+	if host.State == activity.Failed {
 		host.NextRun = timeOf(p.GetNextRun())
-	case stored == nil || hasValue && (state == reconcile.StateDone || p.GetOvertaken()):
-	case hasValue && state == reconcile.StateFailed: // the handler cannot run, or the agent keeps no history
-		host.State, host.Text, host.Reason = activity.Failed, inputText(stored.GetText()), safeText(p.GetReason())
-	case hasValue && state == reconcile.StateRunning && p.GetRollout() == nil: // the agent keeps no history
-		host.State, host.Text = activity.Running, inputText(stored.GetText())
-	case hasValue && state == reconcile.StateNotRun:
-		host.State, host.Reason = activity.NotRun, safeText(p.GetReason())
-	default:
-		host.State = activity.Waiting
 	}
 	return host
 }

@@ -121,7 +121,7 @@ func (w *wait) assignHosts(r *round, names []string) {
 func (w *wait) noteStart(ctx context.Context, r *round, targets []string, canHold bool) error {
 	w.hasStarted = true
 	if len(r.Nodes) == 0 {
-		if err := w.noteLiveMembers(ctx, targets); err != nil {
+		if err := w.noteLiveMembers(ctx, targets, nil); err != nil {
 			return err
 		}
 		if len(r.hosts) == 0 && w.rounds[r] {

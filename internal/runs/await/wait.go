@@ -29,6 +29,7 @@ type Question struct {
 type Change struct {
 	Started []string // members that have joined, returned or restarted
 	Absent  []string // members that are no longer alive
+	Gone    []string // members that were evicted or have left for good; older agents report none
 }
 
 // Agent is the connection of a client to its agent. Its methods are called concurrently.
@@ -157,7 +158,7 @@ func (w *wait) followChanges(ctx context.Context) {
 		err := w.agent.FollowChanges(ctx, func(c Change) {
 			notice := func() error { return w.noteChange(ctx, c) }
 			if isFirst {
-				isFirst, notice = false, func() error { return w.noteLiveMembers(ctx, c.Started) }
+				isFirst, notice = false, func() error { return w.noteLiveMembers(ctx, c.Started, c.Gone) }
 			}
 			w.runInLoop(ctx, notice)
 		})
@@ -167,8 +168,8 @@ func (w *wait) followChanges(ctx context.Context) {
 
 // noteLiveMembers compares a complete list of the live members with the previous list. The first list is
 // compared with the pending hosts, because a host may have failed since it received an event.
-func (w *wait) noteLiveMembers(ctx context.Context, names []string) error {
-	var c Change
+func (w *wait) noteLiveMembers(ctx context.Context, names, gone []string) error {
+	c := Change{Gone: gone}
 	live := make(map[string]bool, len(names))
 	for _, name := range names {
 		if live[name] = true; !w.liveMembers[name] {

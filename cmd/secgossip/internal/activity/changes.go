@@ -8,6 +8,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // Kind is the subject of a Change.
@@ -21,14 +23,14 @@ const (
 	KindOther Kind = "other" // a query or a new gossip key
 )
 
-// State is the state of a Run, a Change or a HostValue.
+// State is the state of a Run, a Change or a HostValue. It is the label of a verdict, or follows from several verdicts.
 type State string
 
 // The states of a Run and a Change. A Change without runs has no state.
 const (
-	Done     State = "done"
-	Running  State = "running"
-	Failed   State = "failed"
+	Done     State = verdict.WordDone
+	Running  State = verdict.WordRunning
+	Failed   State = verdict.WordFailed
 	Repaired State = "repaired" // failed, and a later run has succeeded or the host has returned
 	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
 	Stopped  State = "stopped"  // the agent was stopped on purpose
@@ -89,14 +91,14 @@ func (c Change) Nodes(state State) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// MaxStepPause is the longest pause between two steps of one rollout.
-const MaxStepPause = 10 * time.Minute
+// maxStepPause is the longest pause between two steps of one rollout.
+const maxStepPause = 10 * time.Minute
 
 // Merge combines reports about values and events into changes, newest first. Reports with the same ID become
 // one change, and so do the steps of a rollout. For each ID and host, only the runs of the first report
 // count. Merge also marks repaired failures. isMember reports whether a host still belongs to the cluster.
 func Merge(reports []Change, isMember func(node string) bool) []Change {
-	changes := joinSteps(joinByID(reports))
+	changes := Join(reports)
 	markRepairs(changes, isMember)
 	for i := range changes {
 		changes[i].summarize()
@@ -104,6 +106,9 @@ func Merge(reports []Change, isMember func(node string) bool) []Change {
 	slices.Reverse(changes)
 	return changes
 }
+
+// Join returns one change for each value, event or rollout in the reports, oldest first.
+func Join(reports []Change) []Change { return joinSteps(joinByID(reports)) }
 
 // SortChanges sorts changes, newest first.
 func SortChanges(changes []Change) {
@@ -121,6 +126,7 @@ func joinByID(reports []Change) (changes []Change) {
 			changes = append(changes, report)
 			changes[i].Runs = nil
 		}
+		changes[i].LTime = max(changes[i].LTime, report.LTime)
 		if report.Time.Before(changes[i].Time) {
 			changes[i].Time = report.Time
 		}
@@ -137,30 +143,36 @@ func joinByID(reports []Change) (changes []Change) {
 	return changes
 }
 
-// joinSteps joins the steps of each rollout. A rollout has one event for each step, and then stores the value. The
-// history of a host has no Lamport times, so the steps for a value are recognized by their text and their hosts.
+// joinSteps joins the steps of each rollout. A rollout has one event for each step, and then stores the value. Steps
+// have the same Lamport time. The value and the steps on older agents lack it, so their text and their hosts decide.
 func joinSteps(steps []Change) (changes []Change) {
 	type rollout struct {
 		index    int
 		nodes    map[string]bool
 		activeAt time.Time
 	}
-	latest := make(map[string]*rollout)
+	type key struct {
+		name  string
+		ltime uint64 // zero for the latest change of the name
+	}
+	latest := make(map[key]*rollout)
 	for _, step := range steps {
-		r, isNextStep := latest[step.Name], false
+		r, isNextStep := cmp.Or(latest[key{step.Name, step.LTime}], latest[key{name: step.Name}]), false
 		if r != nil {
 			first := changes[r.index]
 			hasOnlyNewHosts := !slices.ContainsFunc(step.Runs, func(run Run) bool { return r.nodes[run.Node] })
-			isSoon := step.Time.Sub(r.activeAt) < MaxStepPause
+			isSoon := step.Time.Sub(r.activeAt) < maxStepPause
+			hasTimes := step.LTime != 0 && first.LTime != 0
 			isNextStep = step.Text == first.Text && step.Client == first.Client && hasOnlyNewHosts &&
-				(step.Kind == KindValue && isSoon || step.LTime != 0 && step.LTime == first.LTime)
+				(hasTimes && step.LTime == first.LTime || !hasTimes && step.Kind == KindValue && isSoon)
 		}
 		if isNextStep {
 			changes[r.index].Runs = append(changes[r.index].Runs, step.Runs...)
 		} else {
 			r = &rollout{index: len(changes), nodes: make(map[string]bool), activeAt: step.Time}
-			latest[step.Name], changes = r, append(changes, step)
+			changes = append(changes, step)
 		}
+		latest[key{step.Name, step.LTime}], latest[key{name: step.Name}] = r, r
 		for _, run := range step.Runs {
 			r.nodes[run.Node], r.activeAt = true, laterOf(r.activeAt, laterOf(run.Begin, run.End))
 		}

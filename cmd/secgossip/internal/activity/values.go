@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
 // The states of a HostValue, in addition to Running, Failed and Done. Done applies only if the name has no value.
 const (
-	InSync   State = "in sync"     // the latest run has succeeded for the value
-	Differs  State = "out of sync" // the latest run has succeeded with a different text
-	Waiting  State = "waiting"     // the host has not begun a run for the value
-	NotRun   State = "not run"     // the host refuses the value
-	Off      State = "off"
-	NoAnswer State = "no answer"
-	TooOld   State = "too old" // the agent ignores values
+	InSync   State = "in sync"             // the latest run has succeeded for the value
+	Differs  State = verdict.WordOutOfSync // the latest run has succeeded with a different text
+	Waiting  State = verdict.WordWaiting   // the host has not begun a run for the value
+	NotRun   State = verdict.WordNotRun    // the host refuses the value
+	Off      State = verdict.WordOff
+	NoAnswer State = verdict.WordNoAnswer
+	TooOld   State = verdict.WordTooOld // the agent ignores values
 )
 
 // stateOrder lists the states of a HostValue, the most urgent first.
@@ -49,14 +51,12 @@ type Group struct {
 	Nodes []string `json:"nodes"`
 }
 
-// SetHosts sets the hosts of a value and their groups. If a value is stored, it changes Done to InSync or Differs.
+// SetHosts sets the hosts of a value and their groups. If a value is stored, it changes Done to InSync.
 func (v *Value) SetHosts(hosts []HostValue) {
 	v.Hosts, v.Groups = append([]HostValue{}, hosts...), []Group{}
 	for i, h := range v.Hosts {
 		if h.State == Done && v.Text != "" {
-			if h.State = InSync; h.Text != v.Text {
-				h.State = Differs
-			}
+			h.State = InSync
 			v.Hosts[i] = h
 		}
 		g := slices.IndexFunc(v.Groups, func(g Group) bool { return g.State == h.State && g.Text == h.Text })

@@ -1,0 +1,80 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// reconnectPause is the pause before a call is repeated.
+	reconnectPause = 250 * time.Millisecond
+
+	// rejoinTime is how long the client waits for absent hosts after a lost connection. The agent may have
+	// restarted, and then needs this time to find the other members.
+	rejoinTime = 15 * time.Second
+)
+
+// conversation holds the calls of one long operation, such as a wait or a rollout. It survives lost connections.
+type conversation struct {
+	client *Client
+	lostAt atomic.Pointer[time.Time] // when the connection was last lost, or nil
+
+	// origin is the latest answer to PrepareQuery, or nil. Its reuse saves one round trip for each query.
+	origin atomic.Pointer[secgossipv1.PrepareQueryResponse]
+}
+
+// send is a question.Sender.
+func (c *conversation) send(ctx context.Context, req rpcauth.QueryRequest, onReply func(Reply)) ([]string, error) {
+	return c.query(ctx, req, QueryCallbacks{Replied: onReply, Unanswered: onReply}, func([]string, bool) {})
+}
+
+// query sends a built-in query, and passes its live targets to onStart.
+func (c *conversation) query(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks,
+	onStart func(targets []string, canHold bool),
+) (missing []string, err error) {
+	if !question.IsHeld(req) {
+		req.Timeout = min(req.Timeout, c.client.timeout())
+	}
+	if origin := c.origin.Load(); origin != nil {
+		missing, err := c.client.sendQuery(ctx, req, origin, to, onStart)
+		if !isRefused(err) { // another agent refuses the name of the earlier agent
+			return missing, err
+		}
+	}
+	ctx = rpc.WithOneAgent(ctx)
+	origin, err := c.client.prepareQuery(ctx)
+	if c.origin.Store(origin); err != nil {
+		return nil, err
+	}
+	return c.client.sendQuery(ctx, req, origin, to, onStart)
+}
+
+// repeat calls try until the agent answers or the deadline passes. try reports whether hosts are absent from
+// its result. For rejoinTime after a lost connection, repeat also retries such a result.
+func (c *conversation) repeat(ctx context.Context, deadline time.Time, try func() (hasAbsent bool, err error)) error {
+	for {
+		hasAbsent, err := try()
+		if isConnectionLost(err) {
+			c.lostAt.Store(new(time.Now()))
+			c.origin.Store(nil)
+		} else if at := c.lostAt.Load(); err != nil || !hasAbsent || at == nil || time.Since(*at) > rejoinTime {
+			return err
+		}
+		if !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
+			return cmp.Or(ctx.Err(), err)
+		}
+	}
+}
+
+// isConnectionLost reports whether a call failed because the agent stopped or is unreachable. It is false
+// after Close.
+func isConnectionLost(err error) bool { return rpc.IsConnectionLost(err) && !errors.Is(err, ErrClosed) }

@@ -1,0 +1,111 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+// stepEvent is an event of a step, with the hosts that it names.
+type stepEvent struct {
+	Event
+	nodes []string
+}
+
+// takeStep fires the events for some hosts, and waits for their handlers.
+func (r *rollout) takeStep(ctx context.Context, nodes []string) error {
+	begun, deadline := time.Now(), r.deadline()
+	events, err := r.fireStep(ctx, nodes, deadline)
+	for _, event := range events {
+		for _, node := range event.nodes {
+			r.isAnswerOutdated[node] = true
+			r.noteResult(event, judgedResult{node: node, state: verdict.Unconfirmed}, begun)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	// The waits run concurrently, and pass their reports to this goroutine.
+	reports, ended := make(chan func()), make(chan error)
+	for _, event := range events {
+		w := &eventWait{
+			conversation: &r.conversation, event: event.Event, deadline: deadline,
+			canReconnect: true, awaitsRejoin: true,
+			onResult: func(result judgedResult) { reports <- func() { r.noteResult(event, result, begun) } },
+			onNotice: func(node string, notice Notice) { reports <- func() { r.notify(node, notice) } },
+		}
+		go func() { ended <- w.run(ctx) }()
+	}
+	for open := len(events); open > 0; {
+		select {
+		case report := <-reports:
+			report()
+		case waitErr := <-ended:
+			open, err = open-1, cmp.Or(err, waitErr)
+		}
+	}
+	return err
+}
+
+// noteResult stores the result of a host in its step, and reports a new state.
+func (r *rollout) noteResult(event stepEvent, result judgedResult, begun time.Time) {
+	before, answer := r.hosts[result.node], r.answers[result.node]
+	if !slices.Contains(event.nodes, result.node) {
+		return
+	}
+	host := RolloutHost{
+		HostResult: result.toHostResult(), Verdict: verdict.OfState(result.state), EventID: event.ID,
+		Duration: time.Since(begun),
+		IsOlder:  result.state == verdict.Done && answer != nil && answer.GetRollout() == nil,
+	}
+	if r.hosts[host.Node] = host; host.State != before.State && r.options.OnChange != nil {
+		r.options.OnChange(host)
+	}
+}
+
+func (r *rollout) notify(node string, notice Notice) {
+	if r.options.OnNotice != nil {
+		r.options.OnNotice(node, notice)
+	}
+}
+
+// fireStep fires the event of a step, or several events if the names do not fit into one. With an error, it returns
+// the events that may have been sent. After a lost connection it sends the same event again, which hosts accept once.
+func (r *rollout) fireStep(ctx context.Context, nodes []string, deadline time.Time) ([]stepEvent, error) {
+	req := r.request
+	req.Nodes, req.Coalesce, req.LTime = nodes, false, r.stepTime()
+	var event Event
+	err := r.repeat(ctx, deadline, func() (_ bool, err error) {
+		if event.ID == "" {
+			event, err = r.client.fireAt(ctx, req, r.client.clock.issueTime())
+			return false, err
+		}
+		if _, err = r.client.sendEvent(ctx, event, req.Payload); connect.CodeOf(err) == connect.CodeAlreadyExists {
+			err = nil
+		}
+		return false, err
+	})
+	if event.ID != "" {
+		return []stepEvent{{event, nodes}}, err
+	}
+	if !isTooLarge(err) || len(nodes) == 1 {
+		return nil, err
+	}
+	first, err := r.fireStep(ctx, nodes[:len(nodes)/2], deadline)
+	if err != nil {
+		return first, err
+	}
+	second, err := r.fireStep(ctx, nodes[len(nodes)/2:], deadline)
+	return append(first, second...), err
+}
+
+// isTooLarge reports whether the signer or the agent may have refused an event for its size.
+func isTooLarge(err error) bool {
+	return errors.Is(err, ErrEvent) || connect.CodeOf(err) == connect.CodeInvalidArgument
+}

@@ -1,0 +1,216 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// The witnesses are the finished hosts that a rollout asks before a step. A later rollout begins at the first hosts,
+// and a later event for all hosts reaches any of them.
+const (
+	firstWitnesses = 2
+	lastWitnesses  = 4
+)
+
+// maxSurveyAge is how long surveyTargets may take before its first answers count as outdated. The call takes
+// seconds if a crashed host still counts as alive.
+const maxSurveyAge = 250 * time.Millisecond
+
+// chooseNextHosts returns the hosts for the next step. Hosts whose latest run has failed or has not ended come first,
+// because they may be out of service.
+func (r *rollout) chooseNextHosts() []string {
+	var unsettled, others []string
+	for _, node := range r.listHosts(verdict.NotStarted) {
+		if verdict.OfValue(r.answers[node], r.present).IsUnsettled() {
+			unsettled = append(unsettled, node)
+		} else {
+			others = append(others, node)
+		}
+	}
+	next := append(unsettled, others...)
+	return next[:min(len(next), r.options.Hosts)]
+}
+
+// prepareStep updates the facts about the hosts, and returns the hosts for the next step. It asks all targets before
+// the first step and after the last step. In between, it asks only a few hosts if possible.
+func (r *rollout) prepareStep(ctx context.Context) (next []string, err error) {
+	if next = r.chooseNextHosts(); len(next) > 0 && r.isOrderKeptByHosts() && r.askFewHosts(ctx, next) {
+		return next, nil
+	}
+	err = r.awaitTargets(ctx)
+	return r.chooseNextHosts(), err
+}
+
+// isOrderKeptByHosts reports whether all live targets skip a step after a later release. Otherwise only a survey keeps
+// a step from undoing a rollback.
+func (r *rollout) isOrderKeptByHosts() bool {
+	for _, answer := range r.answers {
+		if !answer.GetRollout().GetSkipsOlderEvents() {
+			return false
+		}
+	}
+	return true
+}
+
+// askFewHosts updates the value, and the answers of the next hosts and of the witnesses, in one round trip. It returns
+// false if all targets must be asked, because a host is silent, has failed or has returned.
+func (r *rollout) askFewHosts(ctx context.Context, next []string) bool {
+	witnesses := slices.DeleteFunc(r.listHosts(verdict.Done), func(node string) bool { return r.answers[node] == nil })
+	if len(witnesses) > firstWitnesses+lastWitnesses {
+		witnesses = slices.Delete(witnesses, firstWitnesses, len(witnesses)-lastWitnesses)
+	}
+	absent, readErr := r.listed.GetAbsentNodes(), make(chan error, 1)
+	go func() { readErr <- r.readValue(ctx) }()
+	asked, err := question.Ask(ctx, r.send, question.Value{Name: r.request.Name, Nodes: append(witnesses, next...)})
+	r.noteAnswers(asked.ByHost)
+	return <-readErr == nil && err == nil && len(asked.Silent) == 0 && slices.Equal(absent, r.listed.GetAbsentNodes())
+}
+
+func (r *rollout) noteAnswers(fresh map[string]*secgossipv1.ValueProgress) {
+	for node, answer := range fresh {
+		r.answers[node], r.isAnswerOutdated[node] = answer, false
+	}
+}
+
+// awaitTargets surveys all targets. If all remaining targets count as alive but do not answer, it waits for them.
+// Otherwise they would all run the stored value at the same time.
+func (r *rollout) awaitTargets(ctx context.Context) error {
+	remainsOnly := func(state verdict.State) bool {
+		return len(r.listHosts(verdict.NotStarted)) == 0 && len(r.listHosts(state)) > 0
+	}
+	for deadline := r.deadline(); ; {
+		begun := time.Now()
+		err := r.repeat(ctx, deadline, func() (bool, error) {
+			err := r.surveyTargets(ctx)
+			return remainsOnly(verdict.Off), err
+		})
+		if err != nil {
+			return err
+		}
+		isSilent := remainsOnly(verdict.NoAnswer) || time.Since(begun) > maxSurveyAge && r.hasLostNextHost(ctx)
+		if !isSilent || !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// hasLostNextHost reports whether a host of the next step no longer answers. Without this check, a host that
+// went down before its step would stop the rollout.
+func (r *rollout) hasLostNextHost(ctx context.Context) bool {
+	next := r.chooseNextHosts()
+	if len(next) == 0 {
+		return false
+	}
+	states, err := r.pingTargets(ctx, next)
+	return err == nil && slices.ContainsFunc(next, func(node string) bool { return states[node] != verdict.NotStarted })
+}
+
+// pingTargets returns a state for each target among nodes, or for all targets if nodes is empty. The state is
+// NotStarted if the host replies, NoAnswer if it only counts as alive, and otherwise Off. An unknown name is Off.
+func (r *rollout) pingTargets(ctx context.Context, nodes []string) (map[string]verdict.State, error) {
+	states := make(map[string]verdict.State)
+	var mu sync.Mutex
+	setStates := func(state verdict.State, names ...string) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, name := range names {
+			states[name] = state
+		}
+	}
+	send := func(ctx context.Context, req rpcauth.QueryRequest, _ func(Reply)) ([]string, error) {
+		to := QueryCallbacks{Replied: func(got Reply) { setStates(verdict.NotStarted, got.Node) }}
+		return r.query(ctx, req, to, func(live []string, _ bool) { setStates(verdict.NoAnswer, live...) })
+	}
+	asked, err := question.Ask(ctx, send, question.Storage{Nodes: nodes, Tags: r.request.Tags, NeedsAck: true})
+	if errors.Is(err, ErrQuery) && len(nodes) > 0 { // the token leaves no room for a name
+		all, err := r.pingTargets(ctx, nil)
+		for _, node := range nodes {
+			states[node] = cmp.Or(all[node], verdict.Off)
+		}
+		return states, err
+	}
+	for _, node := range asked.Silent {
+		states[node] = cmp.Or(states[node], verdict.Off)
+	}
+	return states, err
+}
+
+// surveyTargets updates the value, all answers, and the states of the targets that have had no step yet.
+func (r *rollout) surveyTargets(ctx context.Context) error {
+	states, err := r.pingTargets(ctx, r.request.Nodes)
+	if err == nil {
+		err = r.readValue(ctx)
+	}
+	if err == nil {
+		err = r.askLiveTargets(ctx, states)
+	}
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(r.hosts, func(node string, host RolloutHost) bool {
+		return host.EventID == "" && states[node] == 0
+	})
+	for node, state := range states {
+		switch host, answer := r.hosts[node], r.answers[node]; {
+		case host.EventID != "", host.Verdict.State == verdict.NoHandler && answer == nil:
+			continue
+		case verdict.LacksEventHandler(answer):
+			state = verdict.NoHandler
+		case state == verdict.NoAnswer && (r.listed == nil || slices.Contains(r.listed.GetAbsentNodes(), node)):
+			state = verdict.Off
+		}
+		r.hosts[node] = RolloutHost{HostResult: HostResult{Node: node}}.withState(state)
+	}
+	return nil
+}
+
+// askLiveTargets replaces r.answers. states is the result of pingTargets.
+func (r *rollout) askLiveTargets(ctx context.Context, states map[string]verdict.State) error {
+	r.answers, r.isAnswerOutdated = make(map[string]*secgossipv1.ValueProgress), make(map[string]bool)
+	awaited := make(map[string]bool)
+	for node, state := range states {
+		if state != verdict.NotStarted {
+			continue
+		}
+		if r.answers[node] = nil; r.listed != nil && !slices.Contains(r.listed.GetOlderNodes(), node) {
+			awaited[node] = true
+		}
+	}
+	if len(awaited) == 0 {
+		return nil
+	}
+	take := func(node string, answer *secgossipv1.ValueProgress) (isLast bool) {
+		if awaited[node] {
+			r.answers[node] = answer
+			delete(awaited, node)
+		}
+		return len(awaited) == 0
+	}
+	_, err := question.AskUntil(ctx, r.send, question.Value{Name: r.request.Name}, take)
+	return err
+}
+
+// readValue updates r.listed and r.present. In FireRolling, an agent that is too old for values causes no error.
+func (r *rollout) readValue(ctx context.Context) error {
+	listed, err := r.client.listValue(ctx, r.request.Name)
+	if err != nil && (r.isForValue || connect.CodeOf(err) != connect.CodeUnimplemented) {
+		return err
+	}
+	if r.listed, r.present = listed, nil; len(listed.GetValues()) > 0 {
+		r.present = listed.GetValues()[0]
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package client_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// fleet is a set of nodes that answer like agents whose handlers succeed at once.
+type fleet struct {
+	agent   *client.Client
+	replies atomic.Int64 // signed replies of all nodes
+	isOlder atomic.Bool  // the nodes do not report that they skip older events
+}
+
+func startFleet(t *testing.T, size int) *fleet {
+	if testing.Short() {
+		t.Skip("starts an agent and many nodes")
+	}
+	dir := startAgent(t)
+	f := &fleet{agent: openClient(t, dir)}
+	answer := func(q secgossip.Query) {
+		if f.replies.Add(1); q.Ack {
+			f.replies.Add(1)
+		}
+		payload, _ := cose.Marshal([][3]uint32{{0, 1, 0}, {}})
+		if q.Name == rpcauth.ValueQuery {
+			facts := &secgossipv1.RolloutFacts{SkipsOlderEvents: new(!f.isOlder.Load())}
+			payload, _ = proto.Marshal(&secgossipv1.ValueProgress{Rollout: facts})
+		}
+		_ = q.Respond(payload) // without an answer, the rollout fails
+	}
+	for i := range size {
+		startProgram(t, dir, pki.Name(fmt.Sprintf("web-%059d", i)), secgossip.Config{
+			ObservedBuiltins: []string{rpcauth.OutcomeQuery, rpcauth.ValueQuery},
+			Observer:         secgossip.Callbacks{OnQuery: answer},
+		})
+	}
+	return f
+}
+
+// rollOut returns the numbers of steps, events and signed replies of a rollout.
+func (f *fleet) rollOut(t *testing.T, hosts int) (steps, events, replies int) {
+	t.Helper()
+	f.replies.Store(0)
+	options := client.RolloutOptions{Hosts: hosts, OnStep: func([]string, map[string]*secgossipv1.ValueProgress) { steps++ }}
+	r, err := f.agent.SetRolling(t.Context(), "deploy", []byte("v1"), options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ids := make(map[string]bool)
+	for _, h := range r.Hosts {
+		if h.State == client.StateDone {
+			ids[h.EventID] = true
+		} else if h.Node != "web-1" || h.EventID != "" {
+			t.Errorf("got %+v, want a step for each node, and none for the agent without a handler", h)
+		}
+	}
+	return steps, len(ids), int(f.replies.Load())
+}
+
+func TestRolloutIsLinearAndSplitsLargeSteps(t *testing.T) {
+	const size = 15
+	f := startFleet(t, size)
+	if steps, events, _ := f.rollOut(t, size); steps != 1 || events < 2 {
+		t.Errorf("long names: got %d steps and %d events, want one step with several events", steps, events)
+	}
+	if steps, _, replies := f.rollOut(t, 1); steps != size || replies > 20*size {
+		t.Errorf("got %d steps and %d replies, want %d steps and at most 20 replies for each", steps, replies, size)
+	}
+	f.isOlder.Store(true)
+	if _, _, replies := f.rollOut(t, 1); replies < size*size {
+		t.Errorf("older hosts: got %d replies, want a survey of all hosts before each step", replies)
+	}
+}
+
+func TestRolloutWithoutTargetsIsAnError(t *testing.T) {
+	req := rpcauth.EventRequest{Name: "deploy", Tags: []rpcauth.TagFilter{{Tag: "role", Expr: "none"}}}
+	if r, err := openClient(t, startAgent(t)).FireRolling(t.Context(), req, client.RolloutOptions{}); err == nil {
+		t.Errorf("got %+v, want an error", r)
+	}
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// rolloutPrinter prints the progress of a rollout, and collects the facts for its hints.
+type rolloutPrinter struct {
+	env        *env
+	output     *runPrinter
+	name       string
+	limit      time.Duration // of each step
+	isForValue bool
+
+	stepBegunAt  time.Time
+	hasNoNotes   map[string]bool
+	wasUnsettled map[string]bool // hosts whose latest run before their step had failed or had not ended
+	eventHosts   map[string]bool // hosts with a step that no value reaches
+	isIntroduced map[string]bool // hosts that warnOfHosts has examined
+}
+
+func (e *env) newRolloutPrinter(s *session, name string, limit time.Duration, isForValue bool) *rolloutPrinter {
+	return &rolloutPrinter{
+		env: e, output: e.newRunPrinter(s, name), name: name, limit: cmp.Or(limit, defaultHandlerWait),
+		isForValue: isForValue, hasNoNotes: make(map[string]bool), wasUnsettled: make(map[string]bool),
+		eventHosts: make(map[string]bool), isIntroduced: make(map[string]bool),
+	}
+}
+
+// run calls roll with options that print the result and the output of each host when it finishes.
+func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.RolloutOptions) (client.Rollout, error)) (
+	client.Rollout, error,
+) {
+	stopOutput := p.output.follow(ctx, "")
+	r, err := roll(client.RolloutOptions{
+		Hosts: hosts, Limit: p.limit, OnStep: p.noteStep, OnNotice: p.showNotice,
+		OnChange: func(h client.RolloutHost) { p.showHost(ctx, h) },
+	})
+	stopOutput()
+	runs := convertAll(r.Hosts, p.runOf)
+	p.output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
+	p.output.printBlocked(ctx, statesOfRollout(r))
+	return r, err
+}
+
+func statesOfRollout(r client.Rollout) map[string]verdict.State {
+	states := make(map[string]verdict.State)
+	for _, h := range r.Hosts {
+		states[h.Node] = h.Verdict.State
+	}
+	return states
+}
+
+func (p *rolloutPrinter) runOf(h client.RolloutHost) hostRun {
+	return hostRun{node: h.Node, id: h.EventID, state: h.State, hasNoNotes: p.hasNoNotes[h.Node]}
+}
+
+func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
+	p.env.recordChange("the rollout of %s has begun, and starts no further step", p.name)
+	run := p.runOf(h)
+	if p.output.noteRun(run); !run.mayBeActive() && h.Verdict.State != verdict.Unconfirmed {
+		p.output.print(fmt.Sprintf("%s  %-6s %4.1f s", safeText(h.Node), h.State, h.Duration.Seconds()))
+		p.output.printRuns(ctx, []hostRun{run})
+	}
+}
+
+func (p *rolloutPrinter) showNotice(node string, notice client.Notice) {
+	switch notice {
+	case client.NoNotes:
+		p.hasNoNotes[node] = true
+	case client.HostDown:
+		p.output.print(safeText(node) + ": " + describeDownHost(p.stepBegunAt.Add(p.limit)))
+	case client.NoKeeper:
+		p.output.print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
+	}
+}
+
+func (p *rolloutPrinter) noteStep(nodes []string, answers map[string]*secgossipv1.ValueProgress) {
+	p.stepBegunAt = time.Now()
+	for _, node := range nodes {
+		p.wasUnsettled[node] = verdict.OfValue(answers[node], nil).IsUnsettled()
+		p.eventHosts[node] = answers[node] == nil || verdict.LacksValueHandler(answers[node])
+	}
+	if p.isForValue {
+		p.warnOfHosts(answers)
+	}
+}
+
+// warnOfHosts names the hosts on which `set --rolling` cannot keep its promises. It names each host once.
+func (p *rolloutPrinter) warnOfHosts(answers map[string]*secgossipv1.ValueProgress) {
+	byWarning := make(map[string][]string)
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		if warning := p.warningFor(answers[node]); warning != "" && !p.isIntroduced[node] {
+			byWarning[warning] = append(byWarning[warning], safeText(node))
+		}
+		p.isIntroduced[node] = true
+	}
+	for _, warning := range slices.Sorted(maps.Keys(byWarning)) {
+		p.output.print(fmt.Sprintf("secgossip: on %s, %s", strings.Join(byWarning[warning], ", "), warning))
+	}
+}
+
+func (p *rolloutPrinter) warningFor(answer *secgossipv1.ValueProgress) string {
+	switch facts := answer.GetRollout(); {
+	case answer == nil:
+		return "an older version may ignore values, so that a rollback with set skips the host"
+	case verdict.LacksValueHandler(answer) && facts.GetHasEventHandler():
+		return fmt.Sprintf("the handler has only user:%s, so a rollback with set skips the host; add set:%[1]s", p.name)
+	case facts.GetSkipsOlderEvents():
+		return ""
+	case verdict.LacksValueHandler(answer):
+		return fmt.Sprintf("an older version has no handler for set:%s, so a rollback with set skips the host", p.name)
+	case facts == nil:
+		return "an older version runs the handlers again for the value, on all such hosts at once; upgrade it there"
+	}
+	return "an older version may run its step even after a rollback by event; upgrade it there"
+}
+
+// listHints returns advice for the hosts that have stopped a rollout.
+func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
+	longerWait := "--wait=done:20m"
+	if p.isForValue {
+		longerWait = "--timeout 20m"
+	}
+	var repeaters []string
+	for _, h := range r.Hosts {
+		state := h.Verdict.State
+		switch {
+		case h.EventID == "" || state.IsOK():
+			continue
+		case state == verdict.Failed && p.output.hasPrintedFailure(h.Node):
+		case state == verdict.Running, state == verdict.Failing:
+			hints = append(hints, problem.Do("the run goes on; if it needs more time, use {}", longerWait))
+		default:
+			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID}, state))
+		}
+		if p.wasUnsettled[h.Node] {
+			repeaters = append(repeaters, safeText(h.Node))
+		}
+	}
+	if len(repeaters) > 0 {
+		hints = append(hints, problem.Do("each rollout begins at {}, where the latest run has not succeeded. "+
+			"To exclude a host, remove its handler for {} and run {} there, or stop its agent",
+			strings.Join(repeaters, ", "), p.name, problem.OnOther("secgossip reload")))
+	}
+	return slices.CompactFunc(hints, problem.Fix.Equal)
+}
+
+// listRollbackHints returns the commands that take all hosts of a stopped `set --rolling` back to the stored value.
+func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
+	present := cmp.Or(newValueView(r.Value), &valueView{Name: p.name, Value: "EARLIER-TEXT"})
+	hints := []problem.Fix{problem.Do("to go back, run {}", problem.Here(present.setCommand("--wait")))}
+	skipped := namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+		return safeText(h.Node), p.eventHosts[h.Node] && h.Verdict.State != verdict.NoHandler
+	})
+	if len(skipped) == 0 {
+		return hints
+	}
+	event := commandWithText(present.Value, "event", "--wait=done", "--node", shell.Quote(strings.Join(skipped, ",")),
+		p.name)
+	return append(hints, problem.Do("no handler has set:{} on {}, so also run {}", p.name, strings.Join(skipped, ", "),
+		problem.Here(event)))
+}
