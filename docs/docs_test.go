@@ -117,8 +117,8 @@ func TestHelpOfImportSerfNamesEveryOptionOfSerfsAgent(t *testing.T) {
 
 func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 	var want []string
-	for name, value := range constantsOf(t, "../cmd/secgossip", "exit.go") {
-		if strings.HasPrefix(name, "exit") {
+	for name, value := range constantsOf(t, "../cmd/secgossip/internal/session", "exit.go") {
+		if strings.HasPrefix(name, "Exit") {
 			want = append(want, value.ExactString())
 		}
 	}

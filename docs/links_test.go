@@ -13,7 +13,7 @@ import (
 func TestPagesThatReleasesNameKeepTheirSubjects(t *testing.T) {
 	for page, subjects := range map[string][]string{
 		"../README.md": {"secgossip init"},                           // the home page of the packages
-		"commands.md":  {"## Exit codes"},                            // cmd/secgossip/exit.go
+		"commands.md":  {"## Exit codes"},                            // cmd/secgossip/internal/session/exit.go
 		"handlers.md":  {"## What a handler is given", "## JSON"},    // handler/doc.go, handler/json.go
 		"people.md":    {"SECGOSSIP_CLIENT", "--grant event:deploy"}, // packaging/github-deploy.yaml
 		"protocol.md":  {"Packet"},                                   // secgossip/internal/wire/doc.go

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
@@ -37,23 +38,23 @@ func newActionCmd(e *env) *cobra.Command {
 
 func (e *env) askForAction(ctx context.Context, name string) error {
 	if err := action.CheckName(name); err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	outcome, err := action.Ask(ctx, name)
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
-		return problem.New(fmt.Errorf("%w: this handler may not request any action", errForbidden),
+		return problem.New(fmt.Errorf("%w: this handler may not request any action", session.ErrForbidden),
 			"list the action under `actions` in the handler's settings, and define its command under the top-level "+
 				"`actions`")
 	case errors.Is(err, action.ErrNone):
-		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", errUsage)
+		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", session.ErrUsage)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("action %q: not finished within %s; it is still running", name, e.timeout)
 	case err != nil:
 		return err
 	case outcome.Forbidden:
 		reason, fix := problem.Split(action.ErrForbidden)
-		return problem.New(fmt.Errorf("%w: action %q: %s", errForbidden, name, reason), "{}", fix.Fix)
+		return problem.New(fmt.Errorf("%w: action %q: %s", session.ErrForbidden, name, reason), "{}", fix.Fix)
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
@@ -75,12 +77,12 @@ func (e *env) agentAddress(home homedir.Home, inHome string) (addr, from string,
 	}
 	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddrVariable && serfAddr != "" && serfAddr != addr {
 		e.warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent",
-			serfAddrVariable, safeText(serfAddr), from, safeText(addr)))
+			serfAddrVariable, term.SafeText(serfAddr), from, term.SafeText(addr)))
 	}
 	if err := client.CheckAddr(addr); err != nil && from != "" {
-		return "", "", fmt.Errorf("%w: %s: %w", errUsage, from, err)
+		return "", "", fmt.Errorf("%w: %s: %w", session.ErrUsage, from, err)
 	} else if err != nil {
-		return "", "", fmt.Errorf("%w: %w", errUsage, err)
+		return "", "", fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	return addr, from, nil
 }

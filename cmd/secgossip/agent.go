@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -52,8 +53,8 @@ func newAgentCmd(e *env) *cobra.Command {
 				_, ignored := all.WithFolderHandlers(settings.ListFolder(home))
 				for _, file := range ignored {
 					if !file.MayBeIntended {
-						fix := e.localizeHint(problem.ParseReleasedFix(safeText(file.Fix)))
-						e.warn(problem.JoinFix(safeText(file.Reason), fix))
+						fix := e.localizeHint(problem.ParseReleasedFix(term.SafeText(file.Fix)))
+						e.warn(problem.JoinFix(term.SafeText(file.Reason), fix))
 					}
 				}
 				e.warnOfReadOnlyPaths(cmd.Context(), home, all)
@@ -129,7 +130,7 @@ func (e *env) settingsOfFlags(flags *pflag.FlagSet) (values settings.Values, err
 // warnOfBackupCopies warns of each settings file that is ignored because its name looks like a backup copy.
 func (e *env) warnOfBackupCopies(files *settings.Files) {
 	for _, path := range files.ListIgnoredCopies() {
-		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")
+		e.warn(term.SafeText(path) + " is not read, because its name looks like a backup copy")
 	}
 }
 

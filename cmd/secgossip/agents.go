@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -56,7 +58,7 @@ func (e *env) withAgentList(
 ) func(*cobra.Command, []string) error {
 	return e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
 		if e.rpcAddr != "" {
-			return fmt.Errorf("%w: --rpc-addr: this command uses the agents that the home lists", errUsage)
+			return fmt.Errorf("%w: --rpc-addr: this command uses the agents that the home lists", session.ErrUsage)
 		}
 		list, err := e.readAgentList(home)
 		if err != nil {
@@ -81,7 +83,7 @@ func (e *env) readAgentList(home homedir.Home) (*agentList, error) {
 	}
 	all, err := homedir.WithFurtherAgents(operator, first)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	list := &agentList{home: home, operator: operator}
 	list.agents, err = homedir.ParseAgents(all)
@@ -105,11 +107,11 @@ func (e *env) printAgents(ctx context.Context, list *agentList) error {
 		}
 	}
 	return e.printResult(map[string][]agentView{"agents": views}, func(w io.Writer) {
-		writeTable(w, tableOf([]string{"NODE", "ADDRESS", "STATE"}, views, func(v agentView) []string {
+		term.WriteTable(w, term.TableOf([]string{"NODE", "ADDRESS", "STATE"}, views, func(v agentView) []string {
 			if v.Error == "" {
 				v.Error = "answers"
 			}
-			return []string{safeText(v.Node), safeText(v.Address), v.Error}
+			return []string{term.SafeText(v.Node), term.SafeText(v.Address), v.Error}
 		}))
 	})
 }
@@ -127,10 +129,10 @@ func (e *env) addAgents(ctx context.Context, list *agentList, args []string) err
 	for _, arg := range args {
 		agent, err := homedir.ParseAgent(arg)
 		if err != nil || agent.Node == "" {
-			return fmt.Errorf("%w: %.64q: want NODE@HOST:PORT, such as web-2@198.51.100.9:7373", errUsage, arg)
+			return fmt.Errorf("%w: %.64q: want NODE@HOST:PORT, such as web-2@198.51.100.9:7373", session.ErrUsage, arg)
 		}
 		if err := checkAgentAddress(agent.Addr); err != nil {
-			return fmt.Errorf("%w: %.64q: %w", errUsage, arg, err)
+			return fmt.Errorf("%w: %.64q: %w", session.ErrUsage, arg, err)
 		}
 		added = append(added, agent)
 	}
@@ -152,7 +154,7 @@ func (e *env) storeAddedAgents(list *agentList, added []homedir.Agent) error {
 		}
 	}
 	if len(list.agents) > homedir.MaxClientAgents {
-		return problem.New(fmt.Errorf("%w: a client has at most %d agents", errUsage, homedir.MaxClientAgents),
+		return problem.New(fmt.Errorf("%w: a client has at most %d agents", session.ErrUsage, homedir.MaxClientAgents),
 			"nothing was changed; {} removes an agent", problem.Here("secgossip agents remove NODE"))
 	}
 	if err := homedir.StoreFurtherAgents(list.operator, list.agents[1:]); err != nil {
@@ -169,15 +171,17 @@ func (e *env) removeAgent(_ context.Context, list *agentList, args []string) (er
 	switch {
 	case len(kept) == len(list.agents):
 		listed := joinAgents(list.agents, ", ")
-		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", errUsage, args[0], safeText(listed))
+		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", session.ErrUsage, args[0],
+			term.SafeText(listed))
 	case len(kept) == 0:
-		return problem.New(fmt.Errorf("%w: a client needs at least one agent", errUsage), "first add another agent: {}",
+		return problem.New(fmt.Errorf("%w: a client needs at least one agent", session.ErrUsage),
+			"first add another agent: {}",
 			problem.Here("secgossip agents add NODE@HOST:PORT"))
 	case !isNamed(list.agents[0]):
 		err = homedir.StoreFurtherAgents(list.operator, kept[1:])
 	case !list.home.HasClientAlone():
 		return fmt.Errorf("%w: the first agent of this home must stay, because it serves the commands for this host",
-			errUsage)
+			session.ErrUsage)
 	default:
 		err = homedir.StoreAllAgents(list.operator, kept[0], kept[1:])
 	}

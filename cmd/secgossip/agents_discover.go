@@ -15,6 +15,9 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -54,10 +57,11 @@ func (e *env) addKeepersToNewClient(ctx context.Context, home homedir.Home, isIs
 		err = own.addKeepers(ctx, list, keepers)
 	}
 	if err != nil {
-		own.warn("this client knows only one agent: {}. Later, run {} as this client", safeText(rpc.ErrorText(err)),
+		own.warn("this client knows only one agent: {}. Later, run {} as this client",
+			term.SafeText(rpc.ErrorText(err)),
 			problem.Here("secgossip agents add"))
 	} else if len(list.agents) > 1 {
-		own.warn("if its first agent fails, this client calls " + safeText(joinAgents(list.agents[1:], ", ")))
+		own.warn("if its first agent fails, this client calls " + term.SafeText(joinAgents(list.agents[1:], ", ")))
 	}
 }
 
@@ -84,8 +88,10 @@ func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []home
 	defer agent.Close()
 	trust, err := e.fetchTrust(ctx, agent)
 	if err != nil {
-		first := &session{addr: agents[0].String(), timeout: min(e.timeout, agentCheckTimeout)}
-		return nil, first.explainCallError(err)
+		first := &session.Session{
+			Addr: agents[0].String(), Client: &client.Client{Timeout: min(e.timeout, agentCheckTimeout)},
+		}
+		return nil, first.ExplainCallError(err)
 	}
 	if len(trust.GetKeepers()) == 0 {
 		e.warn("the agent names no keeper, perhaps because it is older. Use {}",
@@ -117,8 +123,8 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 			added = append(added, keeper)
 		} else {
 			e.warn("the keeper {} cannot take over for this client: {}. Open its RPC port, and run {} as this client",
-				safeText(keeper.String()), describeAgentError(err),
-				problem.Here("secgossip agents add {1}", safeText(keeper.String())))
+				term.SafeText(keeper.String()), describeAgentError(err),
+				problem.Here("secgossip agents add {1}", term.SafeText(keeper.String())))
 		}
 	}
 	if len(added) == 0 {
@@ -164,7 +170,7 @@ func (e *env) fetchTrust(ctx context.Context, agent secgossipv1connect.AgentServ
 }
 
 func joinAgents(agents []homedir.Agent, separator string) string {
-	return strings.Join(convertAll(agents, homedir.Agent.String), separator)
+	return strings.Join(lists.Convert(agents, homedir.Agent.String), separator)
 }
 
 // nameCheckTimeout limits the check of new agents. It is short, because an agent that is off is added anyway.
@@ -195,7 +201,7 @@ func (e *env) checkNodeNames(ctx context.Context, home homedir.Home, added []hom
 	defer cancel()
 	for _, err := range e.checkAgents(ctx, home, added) {
 		if errors.Is(err, client.ErrOtherNode) {
-			return problem.New(fmt.Errorf("%w: %s", errUsage, describeAgentError(err)),
+			return problem.New(fmt.Errorf("%w: %s", session.ErrUsage, describeAgentError(err)),
 				"nothing was changed; correct the name or the address")
 		}
 	}

@@ -14,6 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -36,7 +39,7 @@ func newAuditShowCmd(e *env) *cobra.Command {
 		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
 		RunE: func(*cobra.Command, []string) error {
 			if _, err := path.Match(name, ""); err != nil {
-				return fmt.Errorf("%w: --name %q: %w", errUsage, name, err)
+				return fmt.Errorf("%w: --name %q: %w", session.ErrUsage, name, err)
 			}
 			begin := time.Time{}
 			if since > 0 {
@@ -74,24 +77,24 @@ func newAuditShowCmd(e *env) *cobra.Command {
 // auditLine formats a record as one line. If another is true, the line includes the token. The caller sets
 // another if the client name first appeared with a different token, because it may be a different client.
 func auditLine(r audit.Record, another bool) string {
-	parts := []string{r.Time.Format(time.RFC3339), safeText(r.Action)}
+	parts := []string{r.Time.Format(time.RFC3339), term.SafeText(r.Action)}
 	if r.Name != "" {
-		parts = append(parts, safeText(r.Name))
+		parts = append(parts, term.SafeText(r.Name))
 	}
 	if r.Actor != "" {
-		parts = append(parts, "by "+safeText(r.Actor))
+		parts = append(parts, "by "+term.SafeText(r.Actor))
 	}
 	if another {
-		parts = append(parts, "with token "+safeText(r.Token))
+		parts = append(parts, "with token "+term.SafeText(r.Token))
 	}
 	if r.Detail != "" {
-		parts = append(parts, "("+safeText(r.Detail)+")")
+		parts = append(parts, "("+term.SafeText(r.Detail)+")")
 	}
 	if r.Witness != nil {
 		parts = append(parts, fmt.Sprintf("(its record %d, %v)", r.Witness.Number, r.Witness.Hash))
 	}
 	if r.Result != "" {
-		parts = append(parts, "REFUSED: "+safeText(r.Result))
+		parts = append(parts, "REFUSED: "+term.SafeText(r.Result))
 	}
 	return strings.Join(parts, " ")
 }
@@ -168,7 +171,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)
 				if len(view.Witnesses) > 0 {
 					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n",
-						safeText(strings.Join(view.Witnesses, ", ")))
+						term.SafeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {
 					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
 				}
@@ -176,9 +179,10 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				return err
 			}
 			if asking != nil {
-				e.warn("cannot ask the other members: " + safeText(rpc.ErrorText(asking)))
+				e.warn("cannot ask the other members: " + term.SafeText(rpc.ErrorText(asking)))
 			}
-			return silentNodesError(missing, "they may have seen other records: run {} again when {} shows them alive",
+			return session.SilentNodesError(missing,
+				"they may have seen other records: run {} again when {} shows them alive",
 				problem.Here("secgossip audit verify"), problem.Here("secgossip members"))
 		},
 	}
@@ -194,12 +198,12 @@ func (e *env) askWitnesses(
 		return nil, nil, err
 	}
 	defer s.Close()
-	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
-		return nil, nil, s.explainCallError(err)
+	if err := cluster.CheckMemberVersions(ctx, s, outcome.MinVersion); err != nil {
+		return nil, nil, s.ExplainCallError(err)
 	}
 	witnessed = make(map[string][]audit.Head)
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
-		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout),
+		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.Timeout, builtinTimeout),
 	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
@@ -209,5 +213,5 @@ func (e *env) askWitnesses(
 	})
 	return witnessed, slices.DeleteFunc(missing, func(name string) bool {
 		return name == node
-	}), s.explainCallError(err)
+	}), s.ExplainCallError(err)
 }

@@ -3,7 +3,10 @@ package main
 import (
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -22,19 +25,19 @@ func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
 	}
 	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
-	e.warn("client {} expires in {}, at {}. {}: run {} on a keeper", c.Name, left, formatDate(end), advice,
+	e.warn("client {} expires in {}, at {}. {}: run {} on a keeper", c.Name, left, term.FormatDate(end), advice,
 		problem.OnKeeper("secgossip pki issue client NAME --life 180d --grant GRANT --out DIR"))
 }
 
 // addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during
 // this command. Without the warning, all commands would stop working without notice when the client expires. If the
 // renewal is overdue, addClientExpiryWarning closes s to wait for the renewal.
-func (e *env) addClientExpiryWarning(s *session, v *healthView) {
+func (e *env) addClientExpiryWarning(s *session.Session, v *cluster.Health) {
 	now := time.Now()
-	if s.operator == nil {
+	if s.Operator == nil {
 		return
 	}
-	until, overdue := homedir.ClientExpiry(s.operator, now)
+	until, overdue := homedir.ClientExpiry(s.Operator, now)
 	if !overdue {
 		return
 	}
@@ -46,7 +49,7 @@ func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 		}
 	}
 	if overdue {
-		warning := doctor.NewFinding("", problem.ClientEnds.New(s.operator.Name, formatDate(until)))
+		warning := doctor.NewFinding("", problem.ClientEnds.New(s.Operator.Name, term.FormatDate(until)))
 		warning.Severity = string(problem.ClientEnds.Severity)
 		v.Warnings = append(v.Warnings, warning)
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
 // completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
@@ -53,7 +56,7 @@ func (e *env) completeRevocable() cobra.CompletionFunc {
 	})
 }
 
-var unevictedStatuses = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool {
+var unevictedStatuses = slices.DeleteFunc(slices.Clone(cluster.Statuses), func(status string) bool {
 	return status == "evicted"
 })
 
@@ -72,9 +75,9 @@ func (e *env) completeBannedNames() cobra.CompletionFunc {
 		if len(args) > 0 {
 			return nil
 		}
-		e.callForCompletion(func(ctx context.Context, s *session) error {
+		e.callForCompletion(func(ctx context.Context, s *session.Session) error {
 			answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
-			names = namesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) {
+			names = lists.NamesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) {
 				return r.GetName(), r.GetVerb() == "ban"
 			})
 			return err
@@ -84,8 +87,8 @@ func (e *env) completeBannedNames() cobra.CompletionFunc {
 }
 
 func (e *env) listMemberNames(statuses ...string) (names []string) {
-	e.callForCompletion(func(ctx context.Context, s *session) error {
-		names = namesWhere(s.fetchMembers(ctx), func(m *secgossipv1.Member) (string, bool) {
+	e.callForCompletion(func(ctx context.Context, s *session.Session) error {
+		names = lists.NamesWhere(fetchMembers(ctx, s), func(m *secgossipv1.Member) (string, bool) {
 			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 ||
 				slices.Contains(statuses, m.GetStatus())
 		})
@@ -113,7 +116,7 @@ func (e *env) listClientNames() (names []string) {
 }
 
 // callForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no names.
-func (e *env) callForCompletion(f func(ctx context.Context, s *session) error) {
+func (e *env) callForCompletion(f func(ctx context.Context, s *session.Session) error) {
 	e.timeout = completionTimeout
 	_ = e.callWith(context.Background(), e.connectWithSocket, f)
 }

@@ -14,7 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
@@ -62,7 +65,7 @@ func (v doctorView) asError() error {
 	case len(v.Findings) == 0:
 		return nil
 	case v.hasOnlySilentNodes:
-		return fmt.Errorf("%w: see above", errNotReached)
+		return fmt.Errorf("%w: see above", session.ErrNotReached)
 	case len(v.Findings) == 1:
 		return errors.New("1 problem was found")
 	}
@@ -103,11 +106,11 @@ func (e *env) checkHomeAccess(at homedir.Home) error {
 	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && sudoUserHome != "":
 		return problem.New(err, describeClientOfUser(sudoUser, sudoUserHome))
 	case errors.Is(err, fs.ErrPermission):
-		return problem.New(fmt.Errorf("%w: %s is another user's", errForbidden, at), "run this as root: {}",
+		return problem.New(fmt.Errorf("%w: %s is another user's", session.ErrForbidden, at), "run this as root: {}",
 			problem.Here("sudo secgossip --home {1} doctor", string(at)))
 	case errors.Is(err, homedir.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
 		return problem.New(fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s",
-			errForbidden, homedir.InstalledHome),
+			session.ErrForbidden, homedir.InstalledHome),
 			"run this as root: {}", problem.Here("sudo secgossip doctor"))
 	}
 	return nil
@@ -118,10 +121,10 @@ func guessFailureCause(err error) string {
 	if errors.Is(err, pki.ErrRevoked) {
 		return "the host at this address was evicted"
 	}
-	switch exitCode(err) {
-	case exitUnreachable:
+	switch session.ExitCode(err) {
+	case session.ExitUnreachable:
 		return "the agent is not running, listens on another address, or is blocked by a firewall"
-	case exitForbidden:
+	case session.ExitForbidden:
 		return "the certificate or token of this client has expired, was revoked, or lacks a grant"
 	}
 	return ""
@@ -130,11 +133,11 @@ func guessFailureCause(err error) string {
 // examineCluster asks the agent for problems and probe results, and adds them to view.
 func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorView) {
 	s, err := e.connectToExamine(at)
-	var health healthView
+	var health cluster.Health
 	if err == nil {
 		defer s.Close()
-		health, _, err = s.healthAndMembers(ctx)
-		err = s.explainCallError(err)
+		health, _, err = cluster.ReadHealth(ctx, s)
+		err = s.ExplainCallError(err)
 	}
 	view.Agent = "running"
 	if err != nil {
@@ -157,8 +160,8 @@ func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorV
 	if health.Members["alive"] > 1 { // the members have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })
 	}
-	view.Notes = append(view.Notes, health.sandboxNotes...)
-	view.Reach = s.askReachability(ctx)
+	view.Notes = append(view.Notes, health.SandboxNotes...)
+	view.Reach = askReachability(ctx, s)
 	for _, f := range doctor.CheckReachability(view.Reach) {
 		view.Findings, view.hasOnlySilentNodes = append(view.Findings, f), false
 	}
@@ -187,7 +190,7 @@ func (v doctorView) hasFinding(problem doctor.Finding) bool {
 
 // connectToExamine returns a session with the home's agent. On the agent's host, it uses the socket, which
 // needs no client.
-func (e *env) connectToExamine(at homedir.Home) (*session, error) {
+func (e *env) connectToExamine(at homedir.Home) (*session.Session, error) {
 	if e.rpcAddr == "" && !at.HasClientAlone() {
 		if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
 			return e.connectToHost(socket), nil
@@ -227,7 +230,7 @@ func wrapParagraph(first, text string) string {
 	for line := range strings.Lines(text) {
 		out.WriteString(first)
 		column := len(first)
-		for i, word := range splitOutsideBackquotes(safeText(strings.TrimSpace(line))) {
+		for i, word := range splitOutsideBackquotes(term.SafeText(strings.TrimSpace(line))) {
 			size := len([]rune(word))
 			switch {
 			case i == 0:

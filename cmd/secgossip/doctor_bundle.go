@@ -6,6 +6,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
@@ -47,7 +48,7 @@ func (e *env) addAgentToBundle(ctx context.Context, home homedir.Home, b *doctor
 	defer cancel()
 	info, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 	if err != nil {
-		return s.explainCallError(err)
+		return s.ExplainCallError(err)
 	}
 	sections := make(map[string]map[string]string)
 	for name, section := range info.GetSections() {
@@ -68,12 +69,12 @@ func (e *env) addAgentToBundle(ctx context.Context, home homedir.Home, b *doctor
 	b.Info = sections
 	members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 	if err != nil {
-		return s.explainCallError(err)
+		return s.ExplainCallError(err)
 	}
-	var views []memberView
+	var views []cluster.Member
 	for _, m := range members.GetMembers() {
 		m.Tags = nil
-		views = append(views, viewOfMember(m))
+		views = append(views, cluster.MemberOf(m))
 	}
 	b.Members = views
 	return nil

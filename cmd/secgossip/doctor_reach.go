@@ -6,18 +6,21 @@ import (
 	"io"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // askReachability asks the members, through the agent, whether they can reach the agent's host and each
 // other. The result is empty if the call fails, as it does with older agents.
-func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
-	answer, _ := rpc.CallWithTimeout(ctx, s.timeout, s.ProbeMembers, new(secgossipv1.ProbeMembersRequest))
+func askReachability(ctx context.Context, s *session.Session) []doctor.ProbeReport {
+	answer, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ProbeMembers, new(secgossipv1.ProbeMembersRequest))
 	all := []doctor.ProbeReport{}
 	for _, p := range answer.GetProbes() {
 		h := doctor.ProbeReport{
-			Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays()),
+			Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: cluster.OrEmpty(p.GetWays()),
 		}
 		for _, e := range p.GetEndpoints() {
 			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{
@@ -48,7 +51,7 @@ func describeReach(w io.Writer, all []doctor.ProbeReport) {
 	}
 	rows := [][]string{title}
 	for i, from := range all {
-		name := safeText(from.Node)
+		name := term.SafeText(from.Node)
 		row := []string{fmt.Sprintf("%d %s", i+1, name[:min(len(name), maxNameWidth)])}
 		for j, to := range all {
 			if i == j {
@@ -59,5 +62,5 @@ func describeReach(w io.Writer, all []doctor.ProbeReport) {
 		}
 		rows = append(rows, row)
 	}
-	writeTable(w, rows)
+	term.WriteTable(w, rows)
 }

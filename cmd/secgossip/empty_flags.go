@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -29,7 +30,7 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 			e.warn(fmt.Sprintf("--%s is empty: the default applies", name))
 			continue
 		}
-		return problem.New(fmt.Errorf("%w: --%s has an empty value", errUsage, name),
+		return problem.New(fmt.Errorf("%w: --%s has an empty value", session.ErrUsage, name),
 			"check the variable that the value comes from, or leave --{} out", name)
 	}
 	return nil

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -89,7 +91,7 @@ func (e *env) printEnrolledClient(home homedir.Home, name, cluster pki.Name) err
 
 // suggestFirstCommand returns a command that the new client may run, and that changes nothing.
 func suggestFirstCommand(home homedir.Home) string {
-	if operator, err := home.LoadClient(time.Now()); err == nil && hasGrant(operator, rpcauth.MembersRead) {
+	if operator, err := home.LoadClient(time.Now()); err == nil && session.HasGrant(operator, rpcauth.MembersRead) {
 		return fmt.Sprintf("secgossip --home %s members", shell.Quote(string(home)))
 	}
 	return fmt.Sprintf("secgossip --home %s agents", shell.Quote(string(home)))
@@ -109,7 +111,7 @@ const idleInputDelay = 10 * time.Second
 func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInput, error) {
 	occupied := home.CheckEnroll()
 	// A pipe may bring a new identity for a member. In all other cases, fail before the prompt.
-	_, isTyped := terminalOf(e.stdin)
+	_, isTyped := term.TerminalOf(e.stdin)
 	if occupied != nil && (isTyped || home.IsEmpty() || home.HasClientAlone()) {
 		return enrollInput{}, occupied
 	}
@@ -171,7 +173,8 @@ func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enro
 func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error) {
 	if !invitation.IsShared {
 		if node != "" {
-			return "", fmt.Errorf("%w: --node: this invitation is for one host and already contains its name", errUsage)
+			return "", fmt.Errorf("%w: --node: this invitation is for one host and already contains its name",
+				session.ErrUsage)
 		}
 		return "", nil
 	}
@@ -185,7 +188,7 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 		err = errors.New("every host is called localhost")
 	}
 	if err != nil {
-		return "", problem.New(fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err),
+		return "", problem.New(fmt.Errorf("%w: the host name is not a valid node name: %w", session.ErrUsage, err),
 			"choose a name with --node; the invitation was not used")
 	}
 	return name, nil
@@ -197,7 +200,7 @@ const maxPasteSize = 64 << 10
 // readInvitationOrPacked reads stdin and ignores any text around the input. It returns as soon as the input is
 // complete, because a pipe may stay open.
 func (e *env) readInvitationOrPacked() (input enrollInput, err error) {
-	_, typed := terminalOf(e.stdin)
+	_, typed := term.TerminalOf(e.stdin)
 	if typed {
 		e.hasAskedSecret = true
 		defer e.discardTypedInput()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -47,7 +48,7 @@ func (e *env) installPacked(ctx context.Context, home homedir.Home, p *homedir.P
 		}
 	}
 	if order.KeeperOptions, err = settings.KeeperOrderOf(home); err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	if flags.unlock.Set() {
 		order.Unlock = flags.unlock

@@ -11,6 +11,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -44,7 +46,7 @@ const (
 
 // fireFromStdin fires an event for each line of stdin, in order. It continues after an invalid line, but
 // stops if the agent cannot accept events.
-func (e *env) fireFromStdin(ctx context.Context, s *session, req rpcauth.EventRequest) error {
+func (e *env) fireFromStdin(ctx context.Context, s *session.Session, req rpcauth.EventRequest) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lines, ended := make(chan eventLine, maxBatchLines), make(chan error, 1)
@@ -84,8 +86,8 @@ func (e *env) printLineErrorHint(first error) error {
 	if first == nil {
 		return nil
 	}
-	if hint := hintOf(first); hint != nil {
-		fmt.Fprintf(e.stderr, "secgossip: hint: %s\n", safeLines(e.localizeHint(hint)))
+	if hint := session.HintOf(first); hint != nil {
+		fmt.Fprintf(e.stderr, "secgossip: hint: %s\n", term.SafeLines(e.localizeHint(hint)))
 	}
 	return errors.Join(errReported, first)
 }
@@ -124,7 +126,9 @@ func readEvents(ctx context.Context, from *textfile.LineReader, req rpcauth.Even
 
 // fireLines fires events that have the same name, and prints the result of each. It returns the first error,
 // and whether later lines would fail in the same way.
-func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventRequest, lines []eventLine) (first error, over bool) {
+func (e *env) fireLines(
+	ctx context.Context, s *session.Session, req rpcauth.EventRequest, lines []eventLine,
+) (first error, over bool) {
 	fired := make([]client.Fired, len(lines))
 	if lines[0].err != nil {
 		fired[0].Err = lines[0].err
@@ -138,16 +142,16 @@ func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventReques
 	for i, event := range fired {
 		view := firedLine{Line: lines[i].number, EventID: event.ID, LTime: event.LTime}
 		if err := event.Err; err != nil {
-			err = explainUncertainDelivery(event.Event, s.explainCallError(err))
+			err = explainUncertainDelivery(event.Event, s.ExplainCallError(err))
 			view.Error = rpc.ErrorText(err)
 			switch code := connect.CodeOf(err); {
 			case lines[i].err != nil, errors.Is(err, client.ErrEvent):
-				err = fmt.Errorf("%w: %w", errUsage, err)
+				err = fmt.Errorf("%w: %w", session.ErrUsage, err)
 			case code != connect.CodePermissionDenied && code != connect.CodeInvalidArgument:
 				over = true
 			}
 			first = cmp.Or(first, err)
-			fmt.Fprintf(e.stderr, problem.ErrorLabel+"line %d: %s\n", view.Line, safeLines(view.Error))
+			fmt.Fprintf(e.stderr, problem.ErrorLabel+"line %d: %s\n", view.Line, term.SafeLines(view.Error))
 		}
 		if e.json || event.Err == nil {
 			if err := e.printRecord(view, func() string { return fmt.Sprintf("%d %s", view.Line, view.EventID) }); err != nil {

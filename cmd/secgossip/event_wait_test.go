@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
@@ -32,17 +33,17 @@ func TestHostResultsDetermineTheExitCode(t *testing.T) {
 		code   int
 		text   string
 	}{
-		{hosts{"a": verdict.Done, "b": verdict.NoHandler}, exitDone, ""},
-		{hosts{"a": verdict.NoHandler, "b": verdict.NoHandler}, exitFailed, "no host has a handler"},
-		{nil, exitFailed, "no host has a handler"},
-		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, exitSilent, "handlers are not done on c; not received by b"},
-		{hosts{"a": verdict.Failed, "b": verdict.NotReceived}, exitFailed, "handlers failed on a; not received by b"},
-		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, exitFailed, "handlers never run on a, b"},
-		{hosts{"a": verdict.Received, "b": verdict.Done}, exitSilent, "received, but no result from a"},
+		{hosts{"a": verdict.Done, "b": verdict.NoHandler}, session.ExitDone, ""},
+		{hosts{"a": verdict.NoHandler, "b": verdict.NoHandler}, session.ExitFailed, "no host has a handler"},
+		{nil, session.ExitFailed, "no host has a handler"},
+		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, session.ExitSilent, "handlers are not done on c; not received by b"},
+		{hosts{"a": verdict.Failed, "b": verdict.NotReceived}, session.ExitFailed, "handlers failed on a; not received by b"},
+		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, session.ExitFailed, "handlers never run on a, b"},
+		{hosts{"a": verdict.Received, "b": verdict.Done}, session.ExitSilent, "received, but no result from a"},
 	} {
-		code, text := exitDone, ""
+		code, text := session.ExitDone, ""
 		if err := resultError("00", test.states); err != nil {
-			code, text = exitCode(err), err.Error()
+			code, text = session.ExitCode(err), err.Error()
 		}
 		if code != test.code || !strings.Contains(text, test.text) {
 			t.Errorf("%v: got %d, %q, want %d, %q", test.states, code, text, test.code, test.text)

@@ -10,8 +10,12 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
@@ -39,7 +43,7 @@ type enrollmentView struct {
 
 // revokeName asks the agent to revoke a name. Unless the user gave a kind, the agent decides whether the name
 // is a host, a client or both.
-func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
+func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) error {
 	e, req := c.e, c.req
 	order := &secgossipv1.RevokeNameRequest{
 		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: c.isRecursive,
@@ -50,7 +54,7 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
 	case c.isHostOnly:
 		order.Kind = "node"
 	}
-	hadRootBan := req.GetVerb() == "unban" && s.hasRootBan(ctx, req.GetName())
+	hadRootBan := req.GetVerb() == "unban" && hasRootBan(ctx, s, req.GetName())
 	if rpcauth.IsInvitation(req.GetName()) {
 		e.warnOfUnknownInvitation(ctx, s, req.GetName())
 	}
@@ -91,7 +95,7 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
 	}
 	if answer.GetCallerStays() {
 		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it",
-			safeText(req.GetName())))
+			term.SafeText(req.GetName())))
 	}
 	if req.GetVerb() != "unban" {
 		e.warnOfRevokedValues(ctx, s)
@@ -103,7 +107,7 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session) error {
 
 // revokeSigned sends the agent a host's revocations, which the root key has signed. Unless --host is set or the verb
 // is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that client.
-func (c *revokeCommand) revokeSigned(ctx context.Context, s *session) error {
+func (c *revokeCommand) revokeSigned(ctx context.Context, s *session.Session) error {
 	e, req := c.e, c.req
 	if c.isHostOnly || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)
@@ -123,45 +127,47 @@ func (c *revokeCommand) revokeSigned(ctx context.Context, s *session) error {
 		view = done
 		view.addInvited(client)
 	}
-	s.checkNodeName(ctx, &view, req.GetName())
+	checkNodeName(ctx, s, &view, req.GetName())
 	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
 	}
 	if err != nil {
-		e.warn("a client called {} stays valid, if it exists: {}. On a keeper, run {}", safeText(req.GetName()),
-			safeText(rpc.ErrorText(err)),
-			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), safeText(req.GetName())))
+		e.warn("a client called {} stays valid, if it exists: {}. On a keeper, run {}", term.SafeText(req.GetName()),
+			term.SafeText(rpc.ErrorText(err)),
+			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), term.SafeText(req.GetName())))
 	}
 	e.warnOfSilentKeepers(view, req.GetName())
 	return view.asError()
 }
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
-	view.Invitees, view.UnrecordedIdentities = convertAll(answer.GetInvited(), viewOfEnrollment),
-		convertAll(answer.GetUnrecorded(), viewOfEnrollment)
+	view.Invitees, view.UnrecordedIdentities = lists.Convert(answer.GetInvited(), viewOfEnrollment),
+		lists.Convert(answer.GetUnrecorded(), viewOfEnrollment)
 	view.SilentKeepers, view.isKindUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
 func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 	if len(view.SilentKeepers) > 0 {
 		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when "+
-			"these keepers are reachable and upgraded", safeText(name),
-			safeText(strings.Join(view.SilentKeepers, ", "))))
+			"these keepers are reachable and upgraded", term.SafeText(name),
+			term.SafeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }
 
 // warnOfEvictedKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.
 // The warning requires a client that may list members.
-func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedView, req *secgossipv1.RevokeRequest) {
+func (e *env) warnOfEvictedKeeper(
+	ctx context.Context, s *session.Session, view revokedView, req *secgossipv1.RevokeRequest,
+) {
 	isHost := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() }
 	if req.GetVerb() == "unban" || !slices.ContainsFunc(view.Revocations, isHost) {
 		return
 	}
 	isKeeper := func(m *secgossipv1.Member) bool { return m.GetName() == req.GetName() && m.GetKeeper() }
-	if slices.ContainsFunc(s.fetchMembers(ctx), isKeeper) {
+	if slices.ContainsFunc(fetchMembers(ctx, s), isKeeper) {
 		e.warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {}",
-			safeText(req.GetName()),
-			problem.Here("secgossip evict {1} --root-file FILE --since TIME", safeText(req.GetName())))
+			term.SafeText(req.GetName()),
+			problem.Here("secgossip evict {1} --root-file FILE --since TIME", term.SafeText(req.GetName())))
 	}
 }
 
@@ -189,28 +195,29 @@ func (view *revokedView) subjectText(name string) string {
 		}
 	}
 	if len(kinds) < 2 || view.isKindUnknown {
-		return safeText(name)
+		return term.SafeText(name)
 	}
-	return safeText(name) + ", the host and the client"
+	return term.SafeText(name) + ", the host and the client"
 }
 
 // showInvited prints the identities that were evicted together with a client, and the invited identities that
 // remain valid.
 func (e *env) showInvited(w io.Writer, view revokedView, name string) {
-	with := namesWhere(view.Revocations, func(r revocationView) (string, bool) {
-		return r.Kind + " " + safeText(r.Name), r.Name != name
+	with := lists.NamesWhere(view.Revocations, func(r revocationView) (string, bool) {
+		return r.Kind + " " + term.SafeText(r.Name), r.Name != name
 	})
 	if len(with) > 0 {
-		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
+		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
 		fmt.Fprint(w, e.hint("\n{} has let these in, and they go on. Evict those that you do not trust, or all: {}\n",
-			safeText(name), problem.Here("secgossip evict client {1} --with-invited", safeText(name))))
-		writeTable(w, enrollmentRows(view.Invitees))
+			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
+		term.WriteTable(w, enrollmentRows(view.Invitees))
 	}
 	if len(view.UnrecordedIdentities) > 0 {
-		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, or `pki issue` created them. If it was %s, evict them too.\n", safeText(name))
-		writeTable(w, enrollmentRows(view.UnrecordedIdentities))
+		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, "+
+			"or `pki issue` created them. If it was %s, evict them too.\n", term.SafeText(name))
+		term.WriteTable(w, enrollmentRows(view.UnrecordedIdentities))
 	}
 }
 
@@ -230,9 +237,23 @@ func enrollmentRows(all []enrollmentView) [][]string {
 		}
 		delete(latest, key)
 		rows = append(rows, []string{
-			enrollment.Kind, safeText(enrollment.Name), formatDate(enrollment.StartTime),
-			safeText(enrollment.Inviter), safeText(strings.Join(enrollment.Grants, ",")),
+			enrollment.Kind, term.SafeText(enrollment.Name), term.FormatDate(enrollment.StartTime),
+			term.SafeText(enrollment.Inviter), term.SafeText(strings.Join(enrollment.Grants, ",")),
 		})
 	}
 	return rows
+}
+
+func newEvictCmd(e *env) *cobra.Command {
+	c := &revokeCommand{e: e}
+	cmd := c.configureCmd(&cobra.Command{
+		Use:   "evict [client|node] NAME",
+		Short: "Lock out a host or client that is stolen or untrusted",
+		Example: "  secgossip evict node web-7 --reason stolen\n  secgossip evict client alice --with-invited\n" +
+			"  secgossip evict web-1 --root-file web-1.backup --since 2026-12-20",
+	}, e.completeRevocable())
+	c.theft = &theftCommand{revokeCommand: c}
+	c.theft.addFlags(cmd)
+	cmd.Flags().BoolVar(&c.isList, "list", false, "list the revocations and the trust list, and change nothing")
+	return cmd
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
 // revocationListView is the JSON output of `evict --list`.
@@ -28,12 +31,12 @@ type trustListView struct {
 	UnnamedKeys  uint32    `json:"unnamed_keys"`
 }
 
-func (e *env) listRevocations(ctx context.Context, s *session) error {
+func (e *env) listRevocations(ctx context.Context, s *session.Session) error {
 	answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
 	if err != nil {
 		return err
 	}
-	view := revocationListView{Revocations: convertAll(answer.GetRevocations(), viewOfRevocation)}
+	view := revocationListView{Revocations: lists.Convert(answer.GetRevocations(), viewOfRevocation)}
 	if list := answer.GetTrustList(); list != nil {
 		view.TrustList = &trustListView{
 			IDs: list.GetIds(), StartTime: list.GetSince().AsTime(), Nodes: append([]string{}, list.GetNodes()...),
@@ -46,26 +49,29 @@ func (e *env) listRevocations(ctx context.Context, s *session) error {
 
 func (view revocationListView) show(w io.Writer) {
 	header := []string{"NAME", "KIND", "VERB", "SINCE", "KEEPER", "REASON"}
-	writeTable(w, tableOf(header, view.Revocations, func(v revocationView) []string {
+	term.WriteTable(w, term.TableOf(header, view.Revocations, func(v revocationView) []string {
 		since := v.IssuedAt.UTC().Format(time.RFC3339)
-		return []string{safeText(v.Name), v.Kind, safeText(v.Verb), since, safeText(v.Keeper), safeText(v.Reason)}
+		return []string{
+			term.SafeText(v.Name), v.Kind, term.SafeText(v.Verb), since, term.SafeText(v.Keeper),
+			term.SafeText(v.Reason),
+		}
 	}))
 	list := view.TrustList
 	if list == nil {
 		return
 	}
 	fmt.Fprintf(w, "\nTrust list %s has ended all identities from before %s, except the nodes that stay.\n",
-		safeText(strings.Join(list.IDs, " and ")), list.StartTime.UTC().Format(time.RFC3339))
+		term.SafeText(strings.Join(list.IDs, " and ")), list.StartTime.UTC().Format(time.RFC3339))
 	ended := append(
-		convertAll(list.EndedNodes, func(name string) string { return "node " + name }),
-		convertAll(list.EndedIssuers, func(name string) string { return "issuer " + name })...)
+		lists.Convert(list.EndedNodes, func(name string) string { return "node " + name }),
+		lists.Convert(list.EndedIssuers, func(name string) string { return "issuer " + name })...)
 	fmt.Fprintf(w, "Nodes that stay: %s\n", formatListEntries(list.Nodes, list.UnnamedNodes))
 	fmt.Fprintf(w, "Keys that ended: %s\n", formatListEntries(ended, list.UnnamedKeys))
 }
 
 // formatListEntries returns the names of the entries of a trust list, and the number of entries without a name.
 func formatListEntries(names []string, unnamed uint32) string {
-	words := convertAll(names, safeText)
+	words := lists.Convert(names, term.SafeText)
 	if unnamed > 0 {
 		words = append(words, fmt.Sprintf("%d without a name on this host", unnamed))
 	}

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -21,17 +24,17 @@ const unknownNodeWarning = "no node {} has been a member here. " +
 // markUnknown records that the name is unknown. In the warning, {} stands for the name and each command.
 func (view *revokedView) markUnknown(warning, name string, commands ...any) {
 	view.IsUnknown = true
-	view.unknownWarning = problem.Do(warning, append([]any{safeText(name)}, commands...)...)
+	view.unknownWarning = problem.Do(warning, append([]any{term.SafeText(name)}, commands...)...)
 }
 
 // checkNodeName marks the view if the agent does not know the revoked host. It also checks the member list, because a
 // revocation by the root key may lack the key of a known host.
-func (s *session) checkNodeName(ctx context.Context, view *revokedView, name string) {
+func checkNodeName(ctx context.Context, s *session.Session, view *revokedView, name string) {
 	hasKey := func(r revocationView) bool { return r.Kind == "node" && r.Name == name && r.PrincipalKey != "" }
 	if slices.ContainsFunc(view.Revocations, hasKey) {
 		return
 	}
-	if members := convertAll(s.fetchMembers(ctx), (*secgossipv1.Member).GetName); !slices.Contains(members, name) {
+	if members := lists.Convert(fetchMembers(ctx, s), (*secgossipv1.Member).GetName); !slices.Contains(members, name) {
 		view.markUnknown(unknownNodeWarning, name)
 		view.SimilarName = scalar.NearestWord(name, members)
 	}
@@ -52,7 +55,7 @@ func (e *env) checkIssuedClient(view *revokedView, name string) {
 }
 
 // hasRootBan reports whether the root key has banned the node. It reports false if the call fails.
-func (s *session) hasRootBan(ctx context.Context, name string) bool {
+func hasRootBan(ctx context.Context, s *session.Session, name string) bool {
 	answer, _ := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest)) // the getter accepts nil
 	return slices.ContainsFunc(answer.GetRevocations(), func(r *secgossipv1.Revocation) bool {
 		// The root key signs under the second name if the node itself is named root.
@@ -71,10 +74,10 @@ func (e *env) warnOfName(view revokedView, name string) {
 	case name:
 		e.warn("do you mean the other kind? A name without node or client before it means both")
 	default:
-		e.warn(fmt.Sprintf("do you mean %s?", safeText(view.SimilarName)))
+		e.warn(fmt.Sprintf("do you mean %s?", term.SafeText(view.SimilarName)))
 	}
 	if view.LiftsRootBan {
 		e.warn("the root key had signed this ban. If the ban must stay, run {}",
-			problem.Here("secgossip ban node {1} --root-file FILE", safeText(name)))
+			problem.Here("secgossip ban node {1} --root-file FILE", term.SafeText(name)))
 	}
 }

@@ -8,6 +8,10 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -32,7 +36,7 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 		}
 		switch nearest := scalar.NearestWord(tag, known); {
 		case len(values) == 0 && nearest != "":
-			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, safeText(nearest)))
+			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, term.SafeText(nearest)))
 		case len(values) == 0:
 			e.warn(fmt.Sprintf("no member has a tag %.64q", tag))
 		case !slices.ContainsFunc(values, expression.MatchString):
@@ -42,14 +46,14 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 }
 
 func namesOf(members []*secgossipv1.Member) []string {
-	return convertAll(members, (*secgossipv1.Member).GetName)
+	return lists.Convert(members, (*secgossipv1.Member).GetName)
 }
 
 // unknownMemberText returns a message that no member has this name, with a suggestion if a similar name exists.
 func unknownMemberText(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
 	if nearest := scalar.NearestWord(name, namesOf(members)); nearest != "" {
-		text += fmt.Sprintf("; do you mean %s?", safeText(nearest))
+		text += fmt.Sprintf("; do you mean %s?", term.SafeText(nearest))
 	}
 	return text
 }
@@ -63,8 +67,8 @@ func (e *env) warnOfFilter(f *memberFilter, members []*secgossipv1.Member) {
 }
 
 // warnOfNoTarget warns of the filters of an event or a query that match no member, if the client may list the members.
-func (s *session) warnOfNoTarget(ctx context.Context, e *env, nodes []string, tags []rpcauth.TagFilter) {
-	if len(nodes)+len(tags) == 0 || !s.isGranted(rpcauth.MembersRead) {
+func warnOfNoTarget(ctx context.Context, s *session.Session, e *env, nodes []string, tags []rpcauth.TagFilter) {
+	if len(nodes)+len(tags) == 0 || !s.IsGranted(rpcauth.MembersRead) {
 		return
 	}
 	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
@@ -81,8 +85,8 @@ func (s *session) warnOfNoTarget(ctx context.Context, e *env, nodes []string, ta
 }
 
 // warnOfMissingTags warns about tags to delete that the node does not have, if the client may read the tags.
-func (e *env) warnOfMissingTags(ctx context.Context, s *session, names []string) {
-	if len(names) == 0 || !s.isGranted(rpcauth.MembersRead) {
+func (e *env) warnOfMissingTags(ctx context.Context, s *session.Session, names []string) {
+	if len(names) == 0 || !s.IsGranted(rpcauth.MembersRead) {
 		return
 	}
 	info, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
@@ -108,9 +112,9 @@ func checkStatuses(expression string) error {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(statuses, compiled.MatchString) {
+		if !slices.ContainsFunc(cluster.Statuses, compiled.MatchString) {
 			return fmt.Errorf("%w: --status %.64q: matches no status; use %s",
-				errUsage, part, strings.Join(statuses, ", "))
+				session.ErrUsage, part, strings.Join(cluster.Statuses, ", "))
 		}
 	}
 	return nil

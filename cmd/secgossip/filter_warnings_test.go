@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
 // With a mistyped status, a script would read the empty list as "no member has failed".
@@ -14,7 +15,7 @@ func TestStatusThatNoMemberCanHaveIsRefused(t *testing.T) {
 		"": true, "alive": true, "failed|left": true, "(alive|suspect)": true, "a.*": true, "le(ft|aving)": true,
 		"aliv": false, "Alive": false, "alive|faild": false, "alive,failed": false,
 	} {
-		if err := checkStatuses(expression); (err == nil) != ok || err != nil && !errors.Is(err, errUsage) {
+		if err := checkStatuses(expression); (err == nil) != ok || err != nil && !errors.Is(err, session.ErrUsage) {
 			t.Errorf("%q: got %v, want it accepted: %t", expression, err, ok)
 		}
 	}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
@@ -87,4 +89,17 @@ func formatDefaultDuration(text string) string {
 		return text
 	}
 	return scalar.FormatDuration(d)
+}
+
+// addOutputFlag adds the flag --output.
+func (e *env) addOutputFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&e.showsOutput, "output", false, "print the output of the handlers during the wait")
+}
+
+// checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.
+func (e *env) checkOutputFlag(waits bool, waitFlag string) error {
+	if e.showsOutput && !waits {
+		return fmt.Errorf("%w: --output needs %s", session.ErrUsage, waitFlag)
+	}
+	return nil
 }

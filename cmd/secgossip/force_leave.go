@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -20,7 +22,7 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 		Example: "  secgossip force-leave --prune web-7",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				return e.forceLeave(ctx, s, args[0], prune)
 			})
 		},
@@ -30,10 +32,10 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) forceLeave(ctx context.Context, s *session, node string, prune bool) error {
+func (e *env) forceLeave(ctx context.Context, s *session.Session, node string, prune bool) error {
 	status, err := s.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) {
-		return problem.New(errors.New(unknownMemberText(node, s.fetchMembers(ctx))),
+		return problem.New(errors.New(unknownMemberText(node, fetchMembers(ctx, s))),
 			"{} lists the members that the agent knows", problem.Here("secgossip members"))
 	}
 	if err != nil {
@@ -47,9 +49,9 @@ func (e *env) forceLeave(ctx context.Context, s *session, node string, prune boo
 	}{node, status, prune}
 	return e.printResult(view, func(w io.Writer) {
 		if prune {
-			fmt.Fprintf(w, "%s: forgotten\n", safeText(node))
+			fmt.Fprintf(w, "%s: forgotten\n", term.SafeText(node))
 			return
 		}
-		fmt.Fprintf(w, "%s: %s\n", safeText(node), safeText(view.Status))
+		fmt.Fprintf(w, "%s: %s\n", term.SafeText(node), term.SafeText(view.Status))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/snapshot"
 )
@@ -29,20 +30,20 @@ var errHandlerHasNoClient = problem.New(
 
 // callAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the
 // responses come from the agent's snapshot.
-func (e *env) callAgentOrSnapshot(ctx context.Context, f func(ctx context.Context, s *session) error) error {
+func (e *env) callAgentOrSnapshot(ctx context.Context, f func(ctx context.Context, s *session.Session) error) error {
 	if e.isHandlerWithoutClient() {
 		return e.callWith(ctx, openSnapshot, f)
 	}
 	if socket := e.ownSocket(); socket != "" {
-		return e.callWith(ctx, func() (*session, error) { return e.connectToHost(socket), nil }, f)
+		return e.callWith(ctx, func() (*session.Session, error) { return e.connectToHost(socket), nil }, f)
 	}
 	return e.callWithSocket(ctx, f)
 }
 
 // openSnapshot returns a session that answers from the snapshot of a handler.
-func openSnapshot() (*session, error) {
+func openSnapshot() (*session.Session, error) {
 	read, err := snapshot.Read(os.Getenv(snapshotVariable))
-	return &session{Client: &client.Client{AgentServiceClient: snapshotClient{snapshot: read}}}, err
+	return &session.Session{Client: &client.Client{AgentServiceClient: snapshotClient{snapshot: read}}}, err
 }
 
 // snapshotClient is an RPC client that answers ListMembers and GetInfo from a snapshot. It implements no

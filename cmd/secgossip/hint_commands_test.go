@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
 var (
@@ -65,7 +67,7 @@ func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
 		root.SetOut(io.Discard)
 		root.SetArgs(append([]string{"--home", "FILE/home"}, args...))
 		err := root.ExecuteContext(t.Context())
-		if errors.Is(err, errUsage) && !situationError.MatchString(err.Error()) {
+		if errors.Is(err, session.ErrUsage) && !situationError.MatchString(err.Error()) {
 			t.Errorf("%s: `secgossip %s` fails with %q, want no usage error", place, line, err)
 		}
 	}

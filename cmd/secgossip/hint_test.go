@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -42,8 +43,8 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": "keeper", "enroll": ""},
 		next: nil,
 	} {
-		var v healthView
-		v.addProblem(&secgossipv1.Problem{Next: next, Commands: commands})
+		var v cluster.Health
+		v.AddProblem(&secgossipv1.Problem{Next: next, Commands: commands})
 		if got := e.localizeHint(v.Warnings[0].Fix); got != want || v.Warnings[0].NextStep != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

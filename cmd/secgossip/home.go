@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -53,7 +54,7 @@ func keySourceOf(home homedir.Home, flags homedir.Unlock) (unlock homedir.Unlock
 		unlock, err = settings.UnlockOf(home)
 	}
 	if err != nil {
-		return homedir.Unlock{}, "", fmt.Errorf("%w: %w", errUsage, err)
+		return homedir.Unlock{}, "", fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	dir, err = settings.StateDirOf(home)
 	return unlock, dir, err
@@ -97,11 +98,11 @@ func (e *env) explainMissingClient(home homedir.Home, err error) error {
 		return problem.New(err, describeClientOfUser(name, userHome))
 	case name != "":
 		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
-		return problem.New(err, "{}\n{}", next, hintOf(err))
+		return problem.New(err, "{}\n{}", next, session.HintOf(err))
 	case home.IsEmpty() && e.hasInstalledHomeOnly(home):
 		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
 			homedir.InstalledHome)
-		return problem.New(err, "{}\n{}", next, hintOf(err))
+		return problem.New(err, "{}\n{}", next, session.HintOf(err))
 	}
 	return err
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -52,7 +54,7 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 	node := nodeOf(home)
 	serfConfig, err := config.Read(paths, settings.ReadUnchecked)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	translated, err := settings.FromSerf(serfConfig,
 		config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: besideSerf})
@@ -60,11 +62,11 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 		_, err = translated.Values.Parse()
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	view := importView{File: out, Remarks: []remarkView{}}
 	// escaping keeps each comment on one line
-	comment := func(text string) string { return "# " + safeText(text) + "\n" }
+	comment := func(text string) string { return "# " + term.SafeText(text) + "\n" }
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
 	for _, remark := range translated.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
@@ -78,7 +80,8 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 	if out == "" {
 		view.File = filepath.Join(home.ConfigDir(), "serf.yaml")
 		if node == "" {
-			return problem.New(fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, home),
+			return problem.New(fmt.Errorf("%w: %s has no node yet to which the settings could apply", session.ErrUsage,
+				home),
 				"first run {} or {}, or write to a file with --out",
 				problem.Here("secgossip init --cluster NAME --node NAME"), problem.Here("secgossip enroll"))
 		}
@@ -96,7 +99,7 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 			fmt.Fprint(w, "\nDifferences from Serf:\n")
 		}
 		for _, r := range view.Remarks {
-			fmt.Fprintf(w, "  %s: %s\n", safeText(r.Setting), safeText(r.NextStep))
+			fmt.Fprintf(w, "  %s: %s\n", term.SafeText(r.Setting), term.SafeText(r.NextStep))
 		}
 		fmt.Fprint(w, "\nTry them:\n  secgossip agent --check\n")
 	})
@@ -106,7 +109,7 @@ func (e *env) importSerf(paths []string, out string, besideSerf bool) error {
 func writeNewFile(path, text string, mode fs.FileMode) error {
 	err := disk.WriteNew(path, []byte(text), mode)
 	if errors.Is(err, fs.ErrExist) {
-		return problem.New(fmt.Errorf("%w: %s exists", errUsage, path), "remove it first, or name another")
+		return problem.New(fmt.Errorf("%w: %s exists", session.ErrUsage, path), "remove it first, or name another")
 	}
 	return err
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -45,7 +47,7 @@ func newInitCmd(e *env) *cobra.Command {
 				req.RPCAddr = "" // the operator's client uses the address in the settings
 			}
 			if req.Config, err = first.MarshalFor(home); err != nil {
-				return fmt.Errorf("%w: %w", errUsage, err)
+				return fmt.Errorf("%w: %w", session.ErrUsage, err)
 			}
 			if err := cmp.Or(passphrase.checkFlags(home), home.CheckNew(), agent.checkStartable(home)); err != nil {
 				return err // fail before the passphrase prompt
@@ -70,10 +72,11 @@ func newInitCmd(e *env) *cobra.Command {
 						cluster, node, home)
 					if passphrase.fileToCreate != "" {
 						fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n",
-							safeText(passphrase.fileToCreate))
+							term.SafeText(passphrase.fileToCreate))
 					}
 					if e.rpcAddr != first.RPCAddr {
-						fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
+						fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, "+
+							"so set rpc-addr in config.yaml to one that it has.\n\n", term.SafeText(e.rpcAddr))
 					}
 					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
 						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
@@ -101,11 +104,11 @@ func newInitCmd(e *env) *cobra.Command {
 // parseName parses the name in a flag or an argument, and returns a usage error if it is invalid.
 func parseName(label, text string) (pki.Name, error) {
 	if text == "" {
-		return "", fmt.Errorf("%w: %s is missing", errUsage, label)
+		return "", fmt.Errorf("%w: %s is missing", session.ErrUsage, label)
 	}
 	name, err := pki.ParseName(text)
 	if err != nil {
-		return "", fmt.Errorf("%w: %s: %w", errUsage, label, err)
+		return "", fmt.Errorf("%w: %s: %w", session.ErrUsage, label, err)
 	}
 	return name, nil
 }

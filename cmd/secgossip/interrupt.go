@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -42,7 +43,8 @@ func interruptibly(ctx context.Context, wait func(context.Context) error) error 
 	cancel(nil)
 	watching.Wait()
 	if cause, isInterrupted := errors.AsType[interruptError](context.Cause(ctx)); isInterrupted {
-		return problem.New(cause, "{}", problem.Join("\n", problem.Do("runs that have begun go on"), hintOf(err)))
+		return problem.New(cause, "{}",
+			problem.Join("\n", problem.Do("runs that have begun go on"), session.HintOf(err)))
 	}
 	return err
 }

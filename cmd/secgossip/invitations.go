@@ -9,6 +9,9 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -20,10 +23,10 @@ func checkValidity(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
 		return fmt.Errorf("%w: --valid %s: 1m to %s are possible",
-			errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
+			session.ErrUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
 	case client && valid > enroll.Life:
 		return fmt.Errorf("%w: --valid: the invitation of a client is valid for %s at most",
-			errUsage, scalar.FormatDuration(enroll.Life))
+			session.ErrUsage, scalar.FormatDuration(enroll.Life))
 	}
 	return nil
 }
@@ -37,24 +40,25 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 	}
 	switch {
 	case client:
-		return fmt.Errorf("%w: --hosts cannot be used with --client: each client needs its own invitation", errUsage)
+		return fmt.Errorf("%w: --hosts cannot be used with --client: each client needs its own invitation",
+			session.ErrUsage)
 	case order.Hosts < 1 || order.Hosts > rpcauth.MaxHosts:
-		return fmt.Errorf("%w: --hosts %d: 1 to %d are possible", errUsage, order.Hosts, rpcauth.MaxHosts)
+		return fmt.Errorf("%w: --hosts %d: 1 to %d are possible", session.ErrUsage, order.Hosts, rpcauth.MaxHosts)
 	case len(args) > 1, order.Names == "":
-		return fmt.Errorf("%w: --hosts takes one pattern for the names of all hosts, such as 'web-*'", errUsage)
+		return fmt.Errorf("%w: --hosts takes one pattern for the names of all hosts, such as 'web-*'", session.ErrUsage)
 	}
 	return nil
 }
 
 // warnOfUnknownInvitation warns if the invitation to close is not open at this keeper. It prints nothing if
 // the client may not list invitations.
-func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string) {
+func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session.Session, id string) {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(invitation *secgossipv1.OpenInvitation) bool { return invitation.GetId() == id }
 	if err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis) {
 		e.warn(fmt.Sprintf(
 			"check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there",
-			safeText(id)))
+			term.SafeText(id)))
 	}
 }
 
@@ -84,32 +88,35 @@ func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView
 // showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
 func (e *env) showClosedInvitations(w io.Writer, closed []openInvitationView) {
 	for _, invitation := range closed {
-		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  For a new one, run {}\n", safeText(invitation.ID),
-			safeText(invitation.Name), safeText(invitation.ClosedReason),
-			problem.Here(safeText(invitation.Replacement))))
+		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  For a new one, run {}\n",
+			term.SafeText(invitation.ID),
+			term.SafeText(invitation.Name), term.SafeText(invitation.ClosedReason),
+			problem.Here(term.SafeText(invitation.Replacement))))
 	}
 }
 
 // listInvitations prints the invitations that can still be used at a keeper, and the invitations that a
 // revocation has closed.
-func (e *env) listInvitations(ctx context.Context, s *session) error {
+func (e *env) listInvitations(ctx context.Context, s *session.Session) error {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	if err != nil {
 		return err
 	}
-	views := convertAll(answer.GetInvitations(), viewOfInvitation)
-	closed := convertAll(answer.GetClosed(), viewOfInvitation)
+	views := lists.Convert(answer.GetInvitations(), viewOfInvitation)
+	closed := lists.Convert(answer.GetClosed(), viewOfInvitation)
 	return e.printResult(map[string][]openInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {
 		defer e.showClosedInvitations(w, closed)
 		if len(views) == 0 {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return
 		}
-		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"},
+		term.WriteTable(w, term.TableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"},
 			views, func(invitation openInvitationView) []string {
 				return []string{
-					safeText(invitation.ID), invitation.Kind, safeText(invitation.Name), strconv.Itoa(invitation.Hosts),
-					strconv.Itoa(invitation.UsedCount), formatDate(invitation.ExpiresAt), safeText(invitation.Inviter),
+					term.SafeText(invitation.ID), invitation.Kind, term.SafeText(invitation.Name),
+					strconv.Itoa(invitation.Hosts),
+					strconv.Itoa(invitation.UsedCount), term.FormatDate(invitation.ExpiresAt),
+					term.SafeText(invitation.Inviter),
 				}
 			}))
 		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")

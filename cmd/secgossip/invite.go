@@ -15,6 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -45,7 +48,7 @@ func newInviteCmd(e *env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if list {
 				if len(args) > 0 {
-					return fmt.Errorf("%w: --list takes no NAME", errUsage)
+					return fmt.Errorf("%w: --list takes no NAME", session.ErrUsage)
 				}
 				return e.callAgent(cmd.Context(), e.listInvitations)
 			}
@@ -77,7 +80,7 @@ func newInviteCmd(e *env) *cobra.Command {
 			}
 			if client != (len(grants) > 0) {
 				return fmt.Errorf("%w: --client and --grant go together: a client needs a right, and a node has none",
-					errUsage)
+					session.ErrUsage)
 			}
 			if client {
 				var err error
@@ -105,11 +108,11 @@ func newInviteCmd(e *env) *cobra.Command {
 func parseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 	grants, err := rpcauth.ParseGrants(texts)
 	if err != nil {
-		return nil, fmt.Errorf("%w: --grant: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: --grant: %w", session.ErrUsage, err)
 	}
 	for _, client := range clients {
 		if err := rpcauth.CheckTokenSize(client, grants); err != nil {
-			return nil, problem.New(fmt.Errorf("%w: --grant: %w", errUsage, err),
+			return nil, problem.New(fmt.Errorf("%w: --grant: %w", session.ErrUsage, err),
 				"replace several names by a glob, as in --grant 'event:deploy-*'")
 		}
 	}
@@ -133,8 +136,8 @@ func (e *env) printInvitations(
 ) error {
 	var views []invitationView
 	var refused refusals
-	if err := e.callAgent(ctx, func(ctx context.Context, s *session) (err error) {
-		views, refused, err = s.inviteAll(ctx, order, names, valid)
+	if err := e.callAgent(ctx, func(ctx context.Context, s *session.Session) (err error) {
+		views, refused, err = inviteAll(ctx, s, order, names, valid)
 		return err
 	}); err != nil {
 		return err
@@ -165,7 +168,7 @@ func (e *env) printInvitationUsage(view invitationView) {
 	if time.Until(view.ExpiresAt) > 12*time.Hour {
 		ends = view.ExpiresAt.Local().Format("2006-01-02 15:04 MST")
 	}
-	if _, isTerminal := terminalOf(e.stdout); isTerminal && view.Hosts <= 1 {
+	if _, isTerminal := term.TerminalOf(e.stdout); isTerminal && view.Hosts <= 1 {
 		fmt.Fprint(e.stderr, "Run `secgossip enroll` there and paste the line. ")
 	}
 	switch {
@@ -181,11 +184,11 @@ func (e *env) printInvitationUsage(view invitationView) {
 
 // inviteAll requests an invitation for each name, and continues after a refused name. If err is not nil, no
 // invitation was created.
-func (s *session) inviteAll(
-	ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration,
+func inviteAll(
+	ctx context.Context, s *session.Session, order rpcauth.Invitation, names []pki.Name, valid time.Duration,
 ) (views []invitationView, refused refusals, err error) {
 	for i, name := range names {
-		view, err := s.inviteOne(ctx, order, name, valid)
+		view, err := inviteOne(ctx, s, order, name, valid)
 		code := connect.CodeOf(err)
 		switch {
 		case err == nil:
@@ -193,7 +196,7 @@ func (s *session) inviteAll(
 		case len(names) > 1 && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition):
 			refused.add(err, name)
 		case len(views) > 0: // the remaining names would fail with the same error
-			refused.add(s.explainCallError(err), names[i:]...)
+			refused.add(s.ExplainCallError(err), names[i:]...)
 			return views, refused, nil
 		default:
 			return nil, nil, err
@@ -202,21 +205,21 @@ func (s *session) inviteAll(
 	return views, refused, nil
 }
 
-func (s *session) inviteOne(
-	ctx context.Context, order rpcauth.Invitation, name pki.Name, valid time.Duration,
+func inviteOne(
+	ctx context.Context, s *session.Session, order rpcauth.Invitation, name pki.Name, valid time.Duration,
 ) (view invitationView, err error) {
 	now := time.Now()
-	token, err := homedir.SigningToken(s.operator, now)
+	token, err := homedir.SigningToken(s.Operator, now)
 	if err != nil {
 		return view, err
 	}
-	cluster := s.operator.Trust.Cluster()
+	cluster := s.Operator.Trust.Cluster()
 	invitation := enroll.New(cluster, now.Add(valid))
 	invitation.IsShared = order.Hosts > 0
 	keys := invitation.Keys()
 	order.Name, order.Ends = name, invitation.Ends
 	order.Knock, order.Keeper, order.Host = keys.PreambleKey, keys.KeeperKey, keys.HostKey
-	signed, err := rpcauth.SignInvitation(s.operator.Key, token, cluster, order)
+	signed, err := rpcauth.SignInvitation(s.Operator.Key, token, cluster, order)
 	if err != nil {
 		return view, err
 	}
@@ -247,7 +250,7 @@ func (r *refusals) add(err error, names ...pki.Name) {
 	index := slices.IndexFunc(*r, func(entry refusal) bool { return entry.reason == reason })
 	if index < 0 {
 		index = len(*r)
-		*r = append(*r, refusal{reason: reason, hint: hintOf(err)})
+		*r = append(*r, refusal{reason: reason, hint: session.HintOf(err)})
 	}
 	for _, name := range names {
 		(*r)[index].names = append((*r)[index].names, string(name))
@@ -256,7 +259,7 @@ func (r *refusals) add(err error, names ...pki.Name) {
 
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
-	return errors.Join(convertAll(r, func(entry refusal) error {
+	return errors.Join(lists.Convert(r, func(entry refusal) error {
 		return problem.New(fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason),
 			"{}", entry.hint)
 	})...)

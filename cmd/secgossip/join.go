@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
 // joinView is the JSON output of `join`.
@@ -29,14 +31,14 @@ func newJoinCmd(e *env) *cobra.Command {
 		Example: "  secgossip join 203.0.113.7 203.0.113.8:7946",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				return e.joinMembers(ctx, s, args)
 			})
 		},
 	}
 }
 
-func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) error {
+func (e *env) joinMembers(ctx context.Context, s *session.Session, addresses []string) error {
 	answer, err := s.Join(ctx, &secgossipv1.JoinRequest{Addresses: addresses})
 	if err != nil {
 		return err
@@ -48,7 +50,7 @@ func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) e
 		if !strings.Contains(reason, f.GetAddress()) {
 			reason = f.GetAddress() + ": " + reason
 		}
-		fmt.Fprintln(e.stderr, safeText(reason))
+		fmt.Fprintln(e.stderr, term.SafeText(reason))
 	}
 	if view.ContactedCount == 0 {
 		return fmt.Errorf("no member answered at any of %d addresses", len(addresses))

@@ -7,6 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
 // The view covers only the first field, so all other fields count as new.
@@ -23,13 +25,13 @@ func TestNewAPIFieldsAppearInJSON(t *testing.T) {
 			Certificate: &secgossipv1.Certificate{Until: &timestamppb.Timestamp{Seconds: 7}}, Coordinate: &secgossipv1.Coordinate{Vector: []float64{0.5}},
 		},
 	} {
-		if got, err := json.Marshal(recordsOf([]*secgossipv1.Member{m}, viewOf, 1)); err != nil || string(got) != want {
+		if got, err := json.Marshal(term.RecordsOf([]*secgossipv1.Member{m}, viewOf, 1)); err != nil || string(got) != want {
 			t.Errorf("got  %s, %v\nwant %s", got, err, want)
 		}
 	}
 	released := &secgossipv1.Member{Name: "web-1", RecordSequence: 9, Keeper: true}
-	view, err := json.Marshal(viewOfMember(released))
-	if got, wrong := json.Marshal(recordsOf([]*secgossipv1.Member{released}, viewOfMember, lastMemberField)); err != nil || wrong != nil || string(got) != "["+string(view)+"]" {
+	view, err := json.Marshal(cluster.MemberOf(released))
+	if got, wrong := json.Marshal(term.RecordsOf([]*secgossipv1.Member{released}, cluster.MemberOf, term.LastMemberField)); err != nil || wrong != nil || string(got) != "["+string(view)+"]" {
 		t.Errorf("got %s, want the view alone: %s", got, view)
 	}
 }

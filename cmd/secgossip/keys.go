@@ -13,6 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -45,7 +49,7 @@ func newRotateCmd(e *env) *cobra.Command {
 
 // errTypedKey is returned if a user handles a gossip key as in Serf. It omits the argument, which may be a secret.
 var errTypedKey = problem.New(
-	fmt.Errorf("%w: gossip keys are made by keepers and never typed, copied or shown", errUsage),
+	fmt.Errorf("%w: gossip keys are made by keepers and never typed, copied or shown", session.ErrUsage),
 	"{} makes the first one, {} the next", problem.Here("secgossip init"), problem.Here("secgossip keys rotate"))
 
 func newKeysInstallCmd(e *env) *cobra.Command {
@@ -87,11 +91,11 @@ func (e *env) configureRotationCmd(cmd *cobra.Command, req *secgossipv1.RotateKe
 		for _, text := range args {
 			number, err := strconv.ParseUint(text, 10, 64)
 			if err != nil || number == 0 {
-				return fmt.Errorf("%w: epoch %q: want a number from `keys list`", errUsage, text)
+				return fmt.Errorf("%w: epoch %q: want a number from `keys list`", session.ErrUsage, text)
 			}
 			req.Epoch = number
 		}
-		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 			return e.rotateEpoch(ctx, s, req)
 		})
 	}
@@ -110,12 +114,12 @@ type summaryView struct {
 	DurationMS    uint64   `json:"duration_ms"`
 }
 
-func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.RotateKeysRequest) error {
+func (e *env) rotateEpoch(ctx context.Context, s *session.Session, req *secgossipv1.RotateKeysRequest) error {
 	stream, err := s.RotateKeys(ctx, req)
 	if err != nil {
 		return err
 	}
-	progress := newProgress(e.stderr, time.Now())
+	progress := term.NewProgress(e.stderr, time.Now())
 	var summary *secgossipv1.RotationSummary
 	for summary == nil {
 		message, err := stream.Receive()
@@ -130,7 +134,8 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return err
 		}
 		for _, p := range message.GetProgress() {
-			progress.showState(safeText(p.GetNode()), safeText(p.GetState()), detailSuffix(p.GetDetail()), time.Now())
+			progress.ShowState(term.SafeText(p.GetNode()), term.SafeText(p.GetState()), detailSuffix(p.GetDetail()),
+				time.Now())
 		}
 		summary = message.GetSummary()
 	}
@@ -146,11 +151,11 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 	err = e.printResult(view, func(w io.Writer) {
 		e.describeRotation(w, view, req)
 		for _, name := range view.MissingNodes {
-			progress.markNotReached(safeText(name))
+			progress.MarkNotReached(term.SafeText(name))
 		}
-		writeTable(w, progress.rows())
+		term.WriteTable(w, progress.Rows())
 	})
-	return cmp.Or(err, silentNodesError(view.MissingNodes,
+	return cmp.Or(err, session.SilentNodesError(view.MissingNodes,
 		"no action needed: nodes that come back fetch the key from the first member they meet"))
 }
 
@@ -158,7 +163,7 @@ func detailSuffix(text string) string {
 	if text == "" {
 		return ""
 	}
-	return " (" + safeText(text) + ")"
+	return " (" + term.SafeText(text) + ")"
 }
 
 func rotationStepVerb(step secgossipv1.RotationStep) string {
@@ -177,16 +182,17 @@ func (e *env) describeRotation(w io.Writer, v summaryView, req *secgossipv1.Rota
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
-		fmt.Fprint(w, e.hint("Epoch {} ({}) is installed {}; activate it with {}.\n", v.Epoch, safeText(v.Fingerprint),
+		fmt.Fprint(w, e.hint("Epoch {} ({}) is installed {}; activate it with {}.\n", v.Epoch,
+			term.SafeText(v.Fingerprint),
 			took, problem.Here("secgossip keys use")))
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
 		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
 	case v.IsRemoved:
 		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n",
-			v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
+			v.Epoch, term.SafeText(v.Fingerprint), took, v.PreviousEpoch)
 	default:
 		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n",
-			v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
+			v.Epoch, term.SafeText(v.Fingerprint), took, v.PreviousEpoch)
 	}
 }
 
@@ -207,12 +213,12 @@ func newKeysListCmd(e *env) *cobra.Command {
 		Short:   "List the agent's epochs, without the secret keys",
 		Example: "  secgossip keys list --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
 				if err != nil {
 					return err
 				}
-				views := convertAll(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
+				views := lists.Convert(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
 					return epochView{
 						Number: k.GetNumber(), IsPrimary: k.GetPrimary(),
 						State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
@@ -220,7 +226,7 @@ func newKeysListCmd(e *env) *cobra.Command {
 					}
 				})
 				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) {
-					writeTable(w, epochRows(views))
+					term.WriteTable(w, epochRows(views))
 				})
 			})
 		},
@@ -228,30 +234,13 @@ func newKeysListCmd(e *env) *cobra.Command {
 }
 
 func epochRows(views []epochView) [][]string {
-	return tableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
+	return term.TableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
 		views, func(v epochView) []string {
 			return []string{
-				fmt.Sprint(v.Number), safeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
-				safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount),
+				fmt.Sprint(v.Number), term.SafeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
+				term.SafeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount),
 			}
 		})
-}
-
-// keysStatusView is the JSON output of `keys status`.
-type keysStatusView struct {
-	PrimaryEpoch uint64          `json:"primary"`
-	Fingerprint  string          `json:"fingerprint"`
-	AgeSeconds   int64           `json:"age_s"`
-	RotateEveryS uint64          `json:"rotate_every_s"`
-	Keeper       string          `json:"keeper"`
-	Nodes        []nodeEpochView `json:"nodes"`
-}
-
-type nodeEpochView struct {
-	Node   string `json:"node"`
-	Status string `json:"status"`
-	Epoch  uint64 `json:"epoch"`
-	State  string `json:"state"`
 }
 
 func newKeysStatusCmd(e *env) *cobra.Command {
@@ -260,54 +249,33 @@ func newKeysStatusCmd(e *env) *cobra.Command {
 		Short:   "Show the epoch of each node and the acting keeper",
 		Example: "  secgossip keys status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
 				if err != nil {
 					return err
 				}
-				view := newKeysStatusView(answer, time.Now())
+				view := cluster.KeysStatusOf(answer, time.Now())
 				return e.printResult(view, func(w io.Writer) { printKeysStatus(w, view) })
 			})
 		},
 	}
 }
 
-func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) keysStatusView {
-	v := keysStatusView{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []nodeEpochView{}}
-	for _, k := range answer.GetEpochs() {
-		if k.GetPrimary() {
-			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
-			v.AgeSeconds = int64(now.Sub(k.GetCreated().AsTime()).Seconds())
-		}
-	}
-	for _, n := range answer.GetNodes() {
-		state := "current"
-		switch {
-		case n.GetEpoch() == 0:
-			state = "not heard yet"
-		case n.GetEpoch() < v.PrimaryEpoch:
-			state = "behind"
-		case n.GetEpoch() > v.PrimaryEpoch:
-			state = "ahead"
-		}
-		v.Nodes = append(v.Nodes, nodeEpochView{n.GetNode(), n.GetStatus(), n.GetEpoch(), state})
-	}
-	return v
-}
-
-func printKeysStatus(w io.Writer, v keysStatusView) {
+func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 	age := time.Duration(v.AgeSeconds) * time.Second
 	if v.PrimaryEpoch == 0 {
 		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
 	} else {
-		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, safeText(v.Fingerprint), age)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, term.SafeText(v.Fingerprint), age)
 	}
 	if v.Keeper == "" {
 		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
 	} else {
-		fmt.Fprintf(w, "%s rotates when it is %s old.\n", safeText(v.Keeper), time.Duration(v.RotateEveryS)*time.Second)
+		fmt.Fprintf(w, "%s rotates when it is %s old.\n", term.SafeText(v.Keeper),
+			time.Duration(v.RotateEveryS)*time.Second)
 	}
-	writeTable(w, tableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes, func(n nodeEpochView) []string {
-		return []string{safeText(n.Node), safeText(n.Status), fmt.Sprint(n.Epoch), n.State}
-	}))
+	term.WriteTable(w, term.TableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes,
+		func(n cluster.NodeEpoch) []string {
+			return []string{term.SafeText(n.Node), term.SafeText(n.Status), fmt.Sprint(n.Epoch), n.State}
+		}))
 }

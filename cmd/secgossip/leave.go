@@ -8,6 +8,9 @@ import (
 	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -18,17 +21,17 @@ func newLeaveCmd(e *env) *cobra.Command {
 		Short:   "Remove this host from the cluster permanently",
 		Example: "  secgossip leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session) error {
-				unreached := s.listMembersIfCutOff(ctx)
+			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session.Session) error {
+				unreached := listMembersIfCutOff(ctx, s)
 				if err := s.LeaveAndStop(ctx); err != nil {
-					return s.explainLeave(err)
+					return explainLeave(s, err)
 				}
 				e.recordChange("the agent has left and stopped")
 				if len(unreached) == 0 {
 					e.printText("Graceful leave complete")
 				}
 				return cmp.Or(e.printJSON(map[string]bool{"leaving": true}),
-					silentNodesError(unreached,
+					session.SilentNodesError(unreached,
 						"the agent has stopped, and other hosts count it as failed: run {} on a host with a client",
 						problem.OnOther("secgossip force-leave NODE")))
 			})
@@ -38,7 +41,7 @@ func newLeaveCmd(e *env) *cobra.Command {
 
 // connectToLeave returns a session with the home's client. It returns a session through the host socket if the home has
 // no client, or if the client calls the local agent and lacks the grant.
-func (e *env) connectToLeave() (*session, error) {
+func (e *env) connectToLeave() (*session.Session, error) {
 	if os.Getenv(serfAddrVariable) != "" {
 		return e.connect() // the variable may name another agent
 	}
@@ -47,15 +50,15 @@ func (e *env) connectToLeave() (*session, error) {
 
 // listMembersIfCutOff returns the failed members if the agent reaches no other member. No host would then
 // notice that the agent leaves. It returns nil if the client may not list the members.
-func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
-	if s.operator != nil && !s.isGranted(rpcauth.MembersRead) {
+func listMembersIfCutOff(ctx context.Context, s *session.Session) (failed []string) {
+	if s.Operator != nil && !s.IsGranted(rpcauth.MembersRead) {
 		return nil
 	}
 	live := 0
-	for _, m := range s.fetchMembers(ctx) {
+	for _, m := range fetchMembers(ctx, s) {
 		if m.GetStatus() == "failed" {
-			failed = append(failed, safeText(m.GetName()))
-		} else if isLive(m.GetStatus()) {
+			failed = append(failed, term.SafeText(m.GetName()))
+		} else if cluster.IsLive(m.GetStatus()) {
 			live++
 		}
 	}
@@ -66,8 +69,8 @@ func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 }
 
 // explainLeave adds a hint if the agent has refused the call on its socket.
-func (s *session) explainLeave(err error) error {
-	if s.operator != nil || connect.CodeOf(err) != connect.CodePermissionDenied {
+func explainLeave(s *session.Session, err error) error {
+	if s.Operator != nil || connect.CodeOf(err) != connect.CodePermissionDenied {
 		return err
 	}
 	return problem.New(err, "run this as root, or use a client with the grant node:leave. If the agent has an earlier "+

@@ -5,36 +5,20 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"net"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
-
-// memberView is one member in the JSON output of `members`.
-type memberView struct {
-	Name         string            `json:"name"`
-	Addr         string            `json:"addr"`
-	Port         uint32            `json:"port"`
-	Status       string            `json:"status"`
-	State        string            `json:"state,omitempty"` // refinement of Status, such as "away"
-	ChangedAt    string            `json:"since,omitempty"` // time of the last change of State
-	Tags         map[string]string `json:"tags"`
-	Epoch        uint64            `json:"epoch"`
-	PrincipalKey string            `json:"principal_key"`
-	Path         string            `json:"path,omitempty"`
-	Protocol     string            `json:"protocol,omitempty"`
-	Release      string            `json:"release,omitempty"`
-}
 
 // memberFilter selects members by name, status and tags. Each expression must match the whole value.
 type memberFilter struct {
@@ -65,7 +49,7 @@ func newMembersCmd(e *env) *cobra.Command {
 						text))
 				}
 			}
-			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListMembers(ctx, filter.request)
 				if err != nil {
 					return err
@@ -79,11 +63,13 @@ func newMembersCmd(e *env) *cobra.Command {
 					}
 				}
 				if list.line != "" {
-					return e.printList(list, viewsOf(chosen))
+					return e.printList(list, cluster.MembersOf(chosen))
 				}
-				return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)},
+				return e.printResult(map[string]any{
+					"members": term.RecordsOf(chosen, cluster.MemberOf, term.LastMemberField),
+				},
 					func(w io.Writer) {
-						writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
+						term.WriteTableWithin(w, memberRows(cluster.MembersOf(chosen), detailed), e.outputWidth())
 					})
 			})
 		},
@@ -92,7 +78,7 @@ func newMembersCmd(e *env) *cobra.Command {
 	flags.StringVar(&filter.name, "name", "",
 		"list only members whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
 	flags.StringVar(&filter.status, "status", "",
-		"list only members whose status matches `EXPRESSION`: "+strings.Join(statuses, ", "))
+		"list only members whose status matches `EXPRESSION`: "+strings.Join(cluster.Statuses, ", "))
 	flags.StringArrayVar(&filter.tags, "tag", nil, "list only members whose tag matches `NAME=EXPRESSION`; repeatable")
 	list.addFlags(flags)
 	flags.BoolVar(&detailed, "detailed", false, "also show the epoch, key, path and versions")
@@ -115,10 +101,10 @@ func (f *memberFilter) compileFilter() error {
 	for _, text := range f.tags {
 		name, expression, err := scalar.ParsePair(text)
 		if err != nil {
-			return fmt.Errorf("%w: --tag %w", errUsage, err)
+			return fmt.Errorf("%w: --tag %w", session.ErrUsage, err)
 		}
 		if _, twice := f.tagREs[name]; twice {
-			return fmt.Errorf("%w: --tag %q is given twice", errUsage, name)
+			return fmt.Errorf("%w: --tag %q is given twice", session.ErrUsage, name)
 		}
 		if f.tagREs[name], err = wholeMatch("--tag "+name, expression); err != nil {
 			return err
@@ -133,56 +119,9 @@ func (f *memberFilter) compileFilter() error {
 func wholeMatch(label, expression string) (*regexp.Regexp, error) {
 	compiled, err := rpcauth.WholeMatch(label, expression)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	return compiled, nil
-}
-
-func viewsOf(members []*secgossipv1.Member) []memberView {
-	return convertAll(members, viewOfMember)
-}
-
-func (v memberView) address() string {
-	return net.JoinHostPort(safeText(v.Addr), strconv.Itoa(int(v.Port)))
-}
-
-// isGone reports whether a member has left or was evicted.
-func (v memberView) isGone() bool { return v.Status == "left" || v.Status == "evicted" }
-
-// isExpected reports whether a member still belongs to the cluster, even if it has failed or is restarting.
-func (v memberView) isExpected() bool { return !v.isGone() || v.Status == "left" && v.State == "away" }
-
-func viewOfMember(m *secgossipv1.Member) memberView {
-	return memberView{
-		Name: m.GetName(), Addr: m.GetAddr(), Port: m.GetPort(), Status: m.GetStatus(),
-		Tags: orEmpty(m.GetTags()), Epoch: m.GetEpoch(), PrincipalKey: m.GetPrincipalKey(),
-		Path: m.GetPath(), Protocol: m.GetProtocol(), Release: m.GetRelease(),
-		State: m.GetState(), ChangedAt: sinceText(m),
-	}
-}
-
-// sinceText returns the time of a member's last state change, or "" if the agent does not report it.
-func sinceText(m *secgossipv1.Member) string {
-	if m.GetSince() == nil {
-		return ""
-	}
-	return m.GetSince().AsTime().UTC().Format(time.RFC3339)
-}
-
-// statusText returns a member's status, plus its state if that adds information: "left (expected back)".
-func statusText(v memberView) string {
-	switch v.State {
-	case "away":
-		if v.Status == "failed" {
-			return safeText(v.Status) + " (did not come back from a restart)"
-		}
-		return safeText(v.Status) + " (expected back)"
-	case "vanished":
-		return safeText(v.Status) + " (vanished)"
-	case "unseen":
-		return safeText(v.Status) + " (not seen since this agent started)"
-	}
-	return safeText(v.Status)
 }
 
 func (f *memberFilter) matchesMember(m *secgossipv1.Member) bool {
@@ -198,37 +137,23 @@ func (f *memberFilter) matchesMember(m *secgossipv1.Member) bool {
 	return true
 }
 
-// statuses lists every possible status of a member.
-var statuses = []string{"alive", "suspect", "failed", "leaving", "left", "evicted"}
-
-// isLive reports whether a member with this status still takes part in gossip.
-func isLive(status string) bool {
-	return status == "alive" || status == "suspect" || status == "leaving"
-}
-
-func orEmpty(tags map[string]string) map[string]string {
-	if tags == nil {
-		return map[string]string{}
-	}
-	return tags
-}
-
-func memberRows(views []memberView, detailed bool) [][]string {
+func memberRows(views []cluster.Member, detailed bool) [][]string {
 	var rows [][]string
 	for _, v := range views {
 		row := []string{
-			safeText(v.Name),
-			v.address(),
-			statusText(v),
-			safeText(tagText(v.Tags)),
+			term.SafeText(v.Name),
+			v.Address(),
+			cluster.StatusText(v),
+			term.SafeText(console.TagText(v.Tags)),
 		}
 		if detailed {
-			row = append(row, fmt.Sprintf("Epoch: %d", v.Epoch), "Key: "+safeText(v.PrincipalKey), pathText(v.Path))
+			row = append(row, fmt.Sprintf("Epoch: %d", v.Epoch), "Key: "+term.SafeText(v.PrincipalKey),
+				pathText(v.Path))
 			if v.Protocol != "" {
-				row = append(row, "Protocol: "+safeText(v.Protocol))
+				row = append(row, "Protocol: "+term.SafeText(v.Protocol))
 			}
 			if v.Release != "" {
-				row = append(row, "Release: "+safeText(v.Release))
+				row = append(row, "Release: "+term.SafeText(v.Release))
 			}
 		}
 		rows = append(rows, row)
@@ -246,17 +171,11 @@ func pathText(path string) string {
 	case "forwarded":
 		return "Path: forwarded (by way of other members)"
 	}
-	return "Path: " + safeText(path)
-}
-
-// tagText formats tags as "k=v,k=v", sorted by name.
-func tagText(tags map[string]string) string {
-	pairs := convertAll(slices.Sorted(maps.Keys(tags)), func(name string) string { return name + "=" + tags[name] })
-	return strings.Join(pairs, ",")
+	return "Path: " + term.SafeText(path)
 }
 
 // fetchMembers returns the members, or nil if the call fails.
-func (s *session) fetchMembers(ctx context.Context) []*secgossipv1.Member {
+func fetchMembers(ctx context.Context, s *session.Session) []*secgossipv1.Member {
 	answer, _ := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)) // the getter accepts nil
 	return answer.GetMembers()
 }

@@ -8,13 +8,15 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 )
 
 // writeList replaces the file of a list, as `members --write` does.
 func writeList(t *testing.T, file string) {
 	t.Helper()
 	e := &env{stdout: io.Discard, stderr: io.Discard}
-	check(t, e.printList(hostListFlags{line: "{name}", path: file}, []memberView{{Name: "web-1", Addr: "192.0.2.1", Status: "alive"}}))
+	check(t, e.printList(hostListFlags{line: "{name}", path: file}, []cluster.Member{{Name: "web-1", Addr: "192.0.2.1", Status: "alive"}}))
 }
 
 // A program such as Prometheus may need the file's group to read the list.

@@ -6,8 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/spf13/pflag"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // hostListFlags holds the flags with which `members` generates a host list for another program, such as a proxy.
@@ -33,25 +37,25 @@ var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 func (f *hostListFlags) checkListFlags() error {
 	switch {
 	case f.line == "" && (f.head != "" || f.path != ""):
-		return fmt.Errorf("%w: --head and --write go with --line", errUsage)
+		return fmt.Errorf("%w: --head and --write go with --line", session.ErrUsage)
 	case f.path == "" && f.command != "":
-		return fmt.Errorf("%w: --then goes with --write", errUsage)
+		return fmt.Errorf("%w: --then goes with --write", session.ErrUsage)
 	}
 	for _, name := range placeholderPattern().FindAllString(f.line, -1) {
 		if !slices.Contains(linePlaceholders, name) {
 			return fmt.Errorf("%w: --line: unknown %s; there are %s",
-				errUsage, name, strings.Join(linePlaceholders, ", "))
+				session.ErrUsage, name, strings.Join(linePlaceholders, ", "))
 		}
 	}
 	return nil
 }
 
 // expectedMembersText returns the header and a sorted line for each expected member that has an address.
-func (f *hostListFlags) expectedMembersText(views []memberView) string {
+func (f *hostListFlags) expectedMembersText(views []cluster.Member) string {
 	var lines []string
 	for _, v := range views {
 		addr, err := netip.ParseAddr(v.Addr)
-		if err != nil || !v.isExpected() {
+		if err != nil || !v.IsExpected() {
 			continue
 		}
 		host, v6 := addr.String(), ""
@@ -59,7 +63,7 @@ func (f *hostListFlags) expectedMembersText(views []memberView) string {
 			host, v6 = "["+host+"]", "6"
 		}
 		lines = append(lines,
-			strings.NewReplacer("{name}", safeText(v.Name), "{addr}",
+			strings.NewReplacer("{name}", term.SafeText(v.Name), "{addr}",
 				addr.String(), "{host}", host, "{v6}", v6).Replace(f.line)+"\n")
 	}
 	slices.Sort(lines)
@@ -70,7 +74,7 @@ func (f *hostListFlags) expectedMembersText(views []memberView) string {
 }
 
 // printList prints the host list, or updates the file of --write.
-func (e *env) printList(l hostListFlags, views []memberView) error {
+func (e *env) printList(l hostListFlags, views []cluster.Member) error {
 	text := l.expectedMembersText(views)
 	if l.path == "" {
 		_, err := fmt.Fprint(e.stdout, text)

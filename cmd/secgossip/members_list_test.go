@@ -6,11 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
 // A list for a proxy keeps hosts that restart or have failed, and omits hosts that left or were evicted.
 func TestListHasTheExpectedMembers(t *testing.T) {
-	views := []memberView{
+	views := []cluster.Member{
 		{Name: "web-9", Addr: "192.0.2.9", Status: "alive", State: "alive"},
 		{Name: "away", Addr: "2001:db8::1", Status: "left", State: "away"},
 		{Name: "failed", Addr: "192.0.2.1", Status: "failed", State: "failed"},
@@ -25,7 +28,7 @@ func TestListHasTheExpectedMembers(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	for _, wrong := range []hostListFlags{{line: "{name} {role}"}, {path: "hosts"}, {line: "{name}", command: "true"}} {
-		if err := wrong.checkListFlags(); !errors.Is(err, errUsage) {
+		if err := wrong.checkListFlags(); !errors.Is(err, session.ErrUsage) {
 			t.Errorf("%+v: got %v", wrong, err)
 		}
 	}
@@ -45,7 +48,7 @@ func TestListIsWrittenOnlyWhenItChanges(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		e := &env{stdout: &out, stderr: &out}
-		err := e.printList(hostListFlags{line: "{name}", path: file, command: step.then}, []memberView{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
+		err := e.printList(hostListFlags{line: "{name}", path: file, command: step.then}, []cluster.Member{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
 		runs += out.Len()
 		got, _ := os.ReadFile(file)
 		if string(got) != step.want || runs != step.runs || (err == nil) != (step.then == "printf x") {

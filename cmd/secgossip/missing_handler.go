@@ -7,40 +7,31 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
-const (
-	// explanationTimeout is how long hosts have to explain a missing handler. A healthy host needs milliseconds.
-	explanationTimeout = time.Second
-
-	// maxExplanations limits the reasons that a command prints, because each host may have other reasons.
-	maxExplanations = 8
-)
+// maxExplanations limits the reasons that a command prints, because each host may have other reasons.
+const maxExplanations = 8
 
 // handlerSearch holds the answers of the hosts that have no handler for a name, keyed by host.
 type handlerSearch map[string]*secgossipv1.ValueProgress
 
-// askAboutName passes the answers to a question.Value to take, until take returns false. The grant for an event
-// allows this query. It ignores errors, because the answers only improve a message.
-func (s *session) askAboutName(ctx context.Context, name string, take func(string, *secgossipv1.ValueProgress) bool) {
-	_, _ = question.AskUntil(ctx, s.sendQuestion, question.Value{Name: name, Timeout: explanationTimeout},
-		func(node string, answer *secgossipv1.ValueProgress) bool { return !take(node, answer) })
-}
-
 // explainMissingHandlers prints why the hosts in without have no handler for name. hosts is the number of all
 // targets. The result is true if no target has a handler and a reason was printed.
-func (e *env) explainMissingHandlers(ctx context.Context, s *session, name string, hosts int, without []string) bool {
+func (e *env) explainMissingHandlers(
+	ctx context.Context, s *session.Session, name string, hosts int, without []string,
+) bool {
 	if len(without) == 0 {
 		return false
 	}
 	search := make(handlerSearch)
-	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
+	cluster.AskAboutName(ctx, s, name, func(node string, answer *secgossipv1.ValueProgress) bool {
 		if slices.Contains(without, node) {
 			search[node] = answer
 		}
@@ -48,14 +39,12 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 	})
 	isExplained := e.warnOfUnusedFiles(search)
 	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
-		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", safeText(name), safeText(similar)))
+		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", term.SafeText(name),
+			term.SafeText(similar)))
 		isExplained = true
 	}
 	return isExplained && len(without) == hosts
 }
-
-// roleTag is the tag that names the purpose of a host by convention.
-const roleTag = "role"
 
 // dropHintIf returns err without its general hint if the command has already printed the specific fix.
 func dropHintIf(isExplained bool, err error) error {
@@ -66,9 +55,9 @@ func dropHintIf(isExplained bool, err error) error {
 }
 
 // warnOfUnhandledValue prints a warning if no host has a handler for a value, and a mistake is the likely reason.
-func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string) {
+func (e *env) warnOfUnhandledValue(ctx context.Context, s *session.Session, name string) {
 	search, isHandled := make(handlerSearch), false
-	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
+	cluster.AskAboutName(ctx, s, name, func(node string, answer *secgossipv1.ValueProgress) bool {
 		search[node], isHandled = answer, isHandled || !verdict.LacksValueHandler(answer)
 		return !isHandled
 	})
@@ -77,7 +66,7 @@ func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string)
 	}
 	e.warnOfUnusedFiles(search)
 	if similar := search.findSimilarName(); similar != "" {
-		e.warn("no host has a handler for {}. Do you mean {}? {} removes this value", name, safeText(similar),
+		e.warn("no host has a handler for {}. Do you mean {}? {} removes this value", name, term.SafeText(similar),
 			problem.Here("secgossip unset {1}", name))
 	}
 }
@@ -87,8 +76,8 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	hostsByText := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		for _, file := range search[node].GetUnusedFiles() {
-			text := safeText(file.GetReason()) + "; fix there: " + safeText(file.GetFix())
-			hostsByText[text] = append(hostsByText[text], safeText(node))
+			text := term.SafeText(file.GetReason()) + "; fix there: " + term.SafeText(file.GetFix())
+			hostsByText[text] = append(hostsByText[text], term.SafeText(node))
 		}
 	}
 	texts := slices.Sorted(maps.Keys(hostsByText))

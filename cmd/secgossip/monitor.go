@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 )
 
@@ -20,9 +22,10 @@ func newMonitorCmd(e *env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			least, err := settings.ParseLevel(level)
 			if err != nil {
-				return fmt.Errorf("%w: --log-level %w", errUsage, err)
+				return fmt.Errorf("%w: --log-level %w", session.ErrUsage, err)
 			}
-			open := func(ctx context.Context, s *session) (receiver[*secgossipv1.StreamLogsResponse], error) {
+			open := func(ctx context.Context, s *session.Session) (session.Receiver[*secgossipv1.StreamLogsResponse],
+				error) {
 				return s.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: strings.ToLower(least.String())})
 			}
 			return followStream(cmd.Context(), e, open, e.showLog)
@@ -38,7 +41,9 @@ func (e *env) showLog(batch *secgossipv1.StreamLogsResponse) error {
 		fmt.Fprintf(e.stderr, "secgossip: %d lines were lost because they were not read in time\n", n)
 	}
 	for _, line := range batch.GetLines() {
-		if err := e.printRecord(map[string]string{"line": line}, func() string { return safeText(line) }); err != nil {
+		if err := e.printRecord(map[string]string{"line": line}, func() string {
+			return term.SafeText(line)
+		}); err != nil {
 			return err
 		}
 	}

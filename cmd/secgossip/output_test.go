@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
@@ -19,9 +20,9 @@ func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 		heads := 3 // the heading, the handler and the missing layers
 		showReload(&out, []reloadRow{{"handler added", []string{text}}})
 		heads++
-		showRun(&out, runView{Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text, Stdout: []byte(text), Stderr: []byte(text)})
+		showRun(&out, cluster.Run{Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text, Stdout: []byte(text), Stderr: []byte(text)})
 		heads++
-		if _, err := e.stdout.Write([]byte(formatRecord(recordView{Type: "user", Name: text, Principal: text, Payload: []byte(text)}) + "\n")); err != nil {
+		if _, err := e.stdout.Write([]byte(formatRecord(cluster.Event{Type: "user", Name: text, Principal: text, Payload: []byte(text)}) + "\n")); err != nil {
 			t.Fatal(err)
 		}
 		heads++

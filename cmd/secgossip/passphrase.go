@@ -9,9 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
-	"golang.org/x/term"
+	xterm "golang.org/x/term"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
@@ -48,7 +51,7 @@ func openSecret(flag, file string) (f *os.File, err error) {
 		f, err = os.Open(file)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", errUsage, flag, err)
+		return nil, fmt.Errorf("%w: %s: %w", session.ErrUsage, flag, err)
 	}
 	return f, nil
 }
@@ -83,28 +86,28 @@ func (e *env) readNewPassphrase(ctx context.Context, file, prompt string) ([]byt
 	defer clear(second)
 	if !bytes.Equal(first, second) {
 		clear(first)
-		return nil, fmt.Errorf("%w: the two passphrases differ; nothing was made", errUsage)
+		return nil, fmt.Errorf("%w: the two passphrases differ; nothing was made", session.ErrUsage)
 	}
 	return first, nil
 }
 
 func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) {
-	fd, ok := terminalOf(e.stdin)
+	fd, ok := term.TerminalOf(e.stdin)
 	if !ok {
-		return nil, problem.New(fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),
+		return nil, problem.New(fmt.Errorf("%w: no terminal to ask for the passphrase", session.ErrUsage),
 			"use --passphrase-file FILE, or --passphrase-file - to read from stdin")
 	}
 	e.hasAskedSecret = true
-	before, err := term.GetState(fd)
+	before, err := xterm.GetState(fd)
 	if err != nil {
 		return nil, err
 	}
 	fmt.Fprint(e.stderr, prompt)
-	passphrase, err := readUntilCanceled(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
+	passphrase, err := readUntilCanceled(ctx, func() ([]byte, error) { return xterm.ReadPassword(fd) })
 	fmt.Fprintln(e.stderr)
 	if errors.Is(err, homedir.ErrInterrupted) {
 		// Otherwise the terminal's echo would stay off after the command exits.
-		err = errors.Join(err, term.Restore(fd, before))
+		err = errors.Join(err, xterm.Restore(fd, before))
 	}
 	return passphrase, err
 }
@@ -148,11 +151,24 @@ func readPassphrase(r io.Reader) ([]byte, error) {
 	n, err := io.ReadFull(r, text)
 	if err == nil {
 		clear(text)
-		return nil, fmt.Errorf("%w: the passphrase is longer than %d bytes", errUsage, maxPassphrase)
+		return nil, fmt.Errorf("%w: the passphrase is longer than %d bytes", session.ErrUsage, maxPassphrase)
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		clear(text)
 		return nil, err
 	}
 	return text[:n], nil
+}
+
+// pasteTime is how long to wait for the rest of a pasted text. It allows for a slow connection.
+const pasteTime = 200 * time.Millisecond
+
+// discardTypedInput discards unread terminal input if the command prompted for a secret. Otherwise the shell would
+// run the rest of the secret as a command and store it in its history.
+func (e *env) discardTypedInput() {
+	if fd, ok := term.TerminalOf(e.stdin); ok && e.hasAskedSecret {
+		time.Sleep(pasteTime)
+		term.DiscardInput(fd)
+		e.hasAskedSecret = false
+	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -47,12 +48,13 @@ func (n *newPassphraseFlags) checkFlags(home homedir.Home) error {
 	case n.fileToCreate == "":
 		return nil
 	case n.file != "":
-		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", errUsage, n.fileFlag)
+		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", session.ErrUsage, n.fileFlag)
 	case n.fileToCreate == "-":
-		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
+		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", session.ErrUsage)
 	case isInFolder(n.fileToCreate, string(home)):
 		return problem.New(
-			fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", errUsage, n.fileToCreate),
+			fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", session.ErrUsage,
+				n.fileToCreate),
 			"name a file outside {}", string(home))
 	}
 	return nil
@@ -92,7 +94,7 @@ func (e *env) createPassphraseFile(path string) error {
 		e.warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
 	case err != nil:
 		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
-		return problem.New(fmt.Errorf("%w: cannot create the passphrase file %q: %w", errUsage, path, cause),
+		return problem.New(fmt.Errorf("%w: cannot create the passphrase file %q: %w", session.ErrUsage, path, cause),
 			"name a file in a folder that exists, is writable and has free space")
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -22,10 +23,11 @@ func acceptPayloadArgument(
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
-			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", errUsage, args[0], flag.Name, args[0])
+			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", session.ErrUsage, args[0], flag.Name,
+				args[0])
 		}
 		if len(args) > 1 && isWaitMissingEquals(cmd, args[0]) {
-			return problem.New(fmt.Errorf("%w: %s", errUsage, waitNeedsEquals),
+			return problem.New(fmt.Errorf("%w: %s", session.ErrUsage, waitNeedsEquals),
 				"to fire an event with the name done, put -- before the name")
 		}
 		payload := args[1:]
@@ -37,12 +39,13 @@ func acceptPayloadArgument(
 		}
 		if isWaitMissingEquals(cmd, args[0]) || isWaitMissingEquals(cmd, payload...) {
 			if len(payload) > 1 {
-				return fmt.Errorf("%w: %s", errUsage, waitNeedsEquals)
+				return fmt.Errorf("%w: %s", session.ErrUsage, waitNeedsEquals)
 			}
 			cmd.PrintErrln("secgossip:", waitNeedsEquals) // no error, because a name or a payload may be this word
 		}
 		if len(payload) > 1 {
-			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", errUsage, len(payload), args[0])
+			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", session.ErrUsage, len(payload),
+				args[0])
 		}
 		// Repeat the checks of the root command, because they ran before the flags after NAME were parsed.
 		if check := cmd.Root().PersistentPreRunE; check != nil {
@@ -97,7 +100,8 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 	if literal {
 		args = args[1:]
 	}
-	either := problem.New(fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", errUsage, first, name),
+	either := problem.New(fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", session.ErrUsage, first,
+		name),
 		"put flags before the name, and -- before a payload that begins with a dash: {}",
 		problem.Here(cmd.CommandPath()+" {1} -- {2}", name, first))
 	special := flag != nil && flag.Name != "help" && cmd.InheritedFlags().Lookup(flag.Name) == nil

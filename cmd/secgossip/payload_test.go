@@ -10,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
 // A payload either arrives unchanged, or the command fails with a usage error.
@@ -84,11 +87,11 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 		root.SetArgs(append([]string{"event"}, strings.Fields(line)...))
 		if err := root.Execute(); err != nil {
 			got = refused
-			if exitCode(err) != exitUsage {
-				t.Errorf("%s: exit code %d", line, exitCode(err))
+			if session.ExitCode(err) != session.ExitUsage {
+				t.Errorf("%s: exit code %d", line, session.ExitCode(err))
 			}
-			if strings.HasSuffix(line, "--wait") && !strings.Contains(hintOf(err).String(), "`secgossip event run -- --wait`") {
-				t.Errorf("%s: the hint is %q", line, hintOf(err).String())
+			if strings.HasSuffix(line, "--wait") && !strings.Contains(session.HintOf(err).String(), "`secgossip event run -- --wait`") {
+				t.Errorf("%s: the hint is %q", line, session.HintOf(err).String())
 			}
 		}
 		if got != want {
@@ -106,17 +109,17 @@ func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 	for _, line := range []string{"version", "--version", "version --json", "--help", "event --help", "help event", "completion bash"} {
 		var stderr bytes.Buffer
 		code := run(strings.Fields(line), strings.NewReader(""), fullDisk{}, &stderr)
-		if code != exitFailed || !strings.Contains(stderr.String(), "the result could not be written: no space left on device") {
+		if code != session.ExitFailed || !strings.Contains(stderr.String(), "the result could not be written: no space left on device") {
 			t.Errorf("%s: exit code %d, %q", line, code, &stderr)
 		}
 	}
 	// All commands print through printResult, so one command covers both formats.
 	for _, json := range []bool{false, true} {
-		out := &output{Writer: fullDisk{}}
+		out := &term.Output{Writer: fullDisk{}}
 		e := &env{stdout: out, json: json}
 		_ = e.printVersion()
-		if !errors.Is(out.err, syscall.ENOSPC) {
-			t.Errorf("JSON %v: got %v", json, out.err)
+		if !errors.Is(out.Err, syscall.ENOSPC) {
+			t.Errorf("JSON %v: got %v", json, out.Err)
 		}
 	}
 }
@@ -124,7 +127,7 @@ func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 func TestBothWaysToAskForTheVersionAgree(t *testing.T) {
 	for _, flag := range []string{"", " --json"} {
 		var command, option bytes.Buffer
-		if run(strings.Fields("version"+flag), nil, &command, nil) != exitDone || run(strings.Fields("--version"+flag), nil, &option, nil) != exitDone ||
+		if run(strings.Fields("version"+flag), nil, &command, nil) != session.ExitDone || run(strings.Fields("--version"+flag), nil, &option, nil) != session.ExitDone ||
 			command.Len() == 0 || command.String() != option.String() {
 			t.Errorf("got %q and %q", &command, &option)
 		}
@@ -172,7 +175,7 @@ func TestFlagsThatOnlySerfHasAreExplainedAllAtOnce(t *testing.T) {
 		}
 	}
 	stderr.Reset()
-	if run(strings.Fields("rtt web-1 -timeout=1s"), nil, &stderr, &stderr) != exitUsage || !strings.Contains(stderr.String(), "hint: flags have two dashes: --timeout") {
+	if run(strings.Fields("rtt web-1 -timeout=1s"), nil, &stderr, &stderr) != session.ExitUsage || !strings.Contains(stderr.String(), "hint: flags have two dashes: --timeout") {
 		t.Errorf("got %s", &stderr)
 	}
 }

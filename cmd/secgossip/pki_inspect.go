@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
@@ -43,7 +45,7 @@ func newInspectCmd(e *env) *cobra.Command {
 					if i > 0 {
 						fmt.Fprintln(w)
 					}
-					writeTable(w, v.lines())
+					term.WriteTable(w, v.lines())
 				}
 			})
 		},
@@ -67,7 +69,7 @@ func (e *env) warnOfRenewedFile(path string, content []byte) {
 	if err != nil || bytes.Equal(content, files.Certificate) || bytes.Equal(content, files.Credential) {
 		return
 	}
-	e.warn("this was renewed: the agent uses " + safeText(filepath.Join(string(dir), "node", name)))
+	e.warn("this was renewed: the agent uses " + term.SafeText(filepath.Join(string(dir), "node", name)))
 }
 
 // maxInspectSize limits the input of `pki inspect` in bytes. Every valid file is smaller.
@@ -79,10 +81,10 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 	if name != "-" {
 		info, err := os.Stat(name)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", errUsage, err)
+			return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 		}
 		if !info.Mode().IsRegular() {
-			return nil, problem.New(fmt.Errorf("%w: %q is not a file", errUsage, name),
+			return nil, problem.New(fmt.Errorf("%w: %q is not a file", session.ErrUsage, name),
 				"name a file in it, such as node/node.crt or client/token")
 		}
 		file, err := os.Open(name)
@@ -95,14 +97,15 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 	content, err := io.ReadAll(io.LimitReader(from, maxInspectSize+1))
 	if err == nil && len(content) > maxInspectSize {
 		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token",
-			errUsage, name, maxInspectSize)
+			session.ErrUsage, name, maxInspectSize)
 	}
 	return content, err
 }
 
 var (
-	errSecretFile    = fmt.Errorf("%w: it is a private key or an encrypted file, which inspect does not show", errUsage)
-	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
+	errSecretFile = fmt.Errorf("%w: it is a private key or an encrypted file, which inspect does not show",
+		session.ErrUsage)
+	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", session.ErrUsage)
 )
 
 // inspect parses a credential, a token or certificates, and returns their identities. It does not verify them.
@@ -134,7 +137,7 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 		if !bytes.Contains(content, []byte("CERTIFICATE")) {
 			return nil, errUnknownFormat
 		}
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	var views []identityView
 	for _, cert := range certs {
@@ -164,8 +167,8 @@ func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView
 func (v identityView) lines() (rows [][]string) {
 	for _, row := range [][]string{
 		{"kind", v.Kind}, {"name", v.Name}, {"cluster", v.Cluster}, {"rights", v.rights()}, {"token", v.Token},
-		{"signed", formatDate(v.SignedAt)},
-		{"until", formatDate(v.ExpiresAt)}, {"left", remainingText(v)}, {"key", v.Fingerprint},
+		{"signed", term.FormatDate(v.SignedAt)},
+		{"until", term.FormatDate(v.ExpiresAt)}, {"left", remainingText(v)}, {"key", v.Fingerprint},
 	} {
 		if row[1] != "" {
 			rows = append(rows, row)

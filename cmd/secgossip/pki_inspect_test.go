@@ -11,6 +11,8 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -64,12 +66,12 @@ func TestInspectShowsTheIdentityInEachFile(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]error{"client/client.key": errSecretFile, "node/unlock.key": errSecretFile, "node/signing.key.age": errSecretFile, "client/rpc-addr": errUnknownFormat} {
-		if _, err := inspect(file(name), time.Now()); !errors.Is(err, want) || !errors.Is(err, errUsage) {
+		if _, err := inspect(file(name), time.Now()); !errors.Is(err, want) || !errors.Is(err, session.ErrUsage) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
 	}
 	half := file("node/node.crt")
-	if _, err := inspect(half[:len(half)/3], time.Now()); !errors.Is(err, errUsage) {
+	if _, err := inspect(half[:len(half)/3], time.Now()); !errors.Is(err, session.ErrUsage) {
 		t.Errorf("half a certificate: %v", err)
 	}
 }
@@ -86,7 +88,7 @@ func FuzzInspect(f *testing.F) {
 			t.Errorf("%v, and %v", err, views)
 		}
 		for _, v := range views {
-			if v.Name == "" || safeText(v.Name) != v.Name {
+			if v.Name == "" || term.SafeText(v.Name) != v.Name {
 				t.Errorf("a name of %q", v.Name)
 			}
 			for _, grant := range v.Grants {

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -19,14 +22,14 @@ const stdoutPath = "-"
 
 // checkOutFlag returns a usage error if --out is missing, or if it would show private keys on a terminal.
 func (e *env) checkOutFlag(out string) error {
-	_, isTerminal := terminalOf(e.stdout)
+	_, isTerminal := term.TerminalOf(e.stdout)
 	switch {
 	case out != stdoutPath:
 		return requireOutFlag(out)
 	case e.json:
-		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", errUsage)
+		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", session.ErrUsage)
 	case isTerminal:
-		return problem.New(fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", errUsage),
+		return problem.New(fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", session.ErrUsage),
 			"nothing was issued; add a pipe, such as: | ssh root@HOST secgossip enroll --start")
 	}
 	return nil
@@ -34,7 +37,7 @@ func (e *env) checkOutFlag(out string) error {
 
 // writePacked writes the text form of a packed home to stdout. If stdout is a file, it first makes that file private.
 func (e *env) writePacked(p *homedir.Packed) error {
-	if file, ok := fileOf(e.stdout); ok {
+	if file, ok := term.FileOf(e.stdout); ok {
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
 			if err := file.Chmod(0o600); err != nil {
 				e.warn(fmt.Sprintf("other users may read the private keys in the output file: %v", err))
@@ -82,8 +85,8 @@ func (e *env) liveAddresses(ctx context.Context, except string) (addresses []str
 	defer s.Close()
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	for _, m := range s.fetchMembers(ctx) {
-		if isLive(m.GetStatus()) && m.GetName() != except {
+	for _, m := range fetchMembers(ctx, s) {
+		if cluster.IsLive(m.GetStatus()) && m.GetName() != except {
 			addresses = append(addresses, net.JoinHostPort(m.GetAddr(), fmt.Sprint(m.GetPort())))
 		}
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -49,7 +52,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 				return err
 			}
 			home.ApplyRenewals(dir, tokens)
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 				if err != nil {
 					return err
@@ -61,7 +64,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
 				markRevokedKeys(views, home.InvalidatedKeys(dir, tokens, time.Now()))
 				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) {
-					writeTable(w, identityRows(views))
+					term.WriteTable(w, identityRows(views))
 				})
 			})
 		},
@@ -147,11 +150,11 @@ func identityRows(views []identityView) [][]string {
 	for _, v := range views {
 		left, until := "", ""
 		if !v.ExpiresAt.IsZero() {
-			left, until = remainingText(v), formatDate(v.ExpiresAt)
+			left, until = remainingText(v), term.FormatDate(v.ExpiresAt)
 		}
 		rows = append(rows, []string{
-			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until,
-			safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
+			term.SafeText(v.Kind), term.SafeText(v.Name), term.SafeText(v.rights()), left, until,
+			term.SafeText(v.Status), term.SafeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
 		})
 	}
 	return rows
@@ -162,7 +165,7 @@ func (v identityView) rights() string {
 	if v.Role != "" {
 		return v.Role
 	}
-	return strings.Join(convertAll(v.Grants, func(grant rpcauth.Grant) string { return string(grant) }), ",")
+	return strings.Join(lists.Convert(v.Grants, func(grant rpcauth.Grant) string { return string(grant) }), ",")
 }
 
 // remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
@@ -81,7 +82,7 @@ func (e *env) withRoot(ctx context.Context, home homedir.Home, root rootFlags, f
 	defer release()
 	backup, err := os.Open(root.file)
 	if err != nil {
-		return fmt.Errorf("%w: --root-file: %w", errUsage, err)
+		return fmt.Errorf("%w: --root-file: %w", session.ErrUsage, err)
 	}
 	defer backup.Close()
 	passphrase, err := ask()

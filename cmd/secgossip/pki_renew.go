@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
@@ -34,7 +35,7 @@ func newRenewCmd(e *env) *cobra.Command {
 			e.recordChange("the issuing CA of this keeper was renewed")
 			return e.printResult(map[string]time.Time{"until": until}, func(w io.Writer) {
 				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n",
-					formatDate(until))
+					term.FormatDate(until))
 			})
 		}),
 	}

@@ -14,6 +14,9 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/limit/retry"
@@ -69,7 +72,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			if err != nil && ctx.Err() != nil {
 				return fmt.Errorf("interrupted; %s", r.stageText)
 			}
-			return s.explainCallError(err)
+			return s.ExplainCallError(err)
 		},
 	}
 	r.root.addFlags(cmd, "read the old root key's passphrase from `FILE`, - for stdin")
@@ -90,7 +93,8 @@ func (r *rootRotation) checkPassphraseFlags(home homedir.Home) error {
 	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
 	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
 		return problem.New(
-			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.root.passphraseFile),
+			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", session.ErrUsage,
+				r.root.passphraseFile),
 			"name a new file")
 	}
 	return r.newPassphrase.checkFlags(home)
@@ -124,7 +128,7 @@ type rootView struct {
 	MissingNodes []string     `json:"missing"`
 }
 
-func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
+func (r *rootRotation) rotateRootKey(ctx context.Context, s *session.Session) error {
 	home, dir, err := r.e.homeWithStateDir()
 	if err != nil {
 		return err
@@ -136,7 +140,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	trust := s.operator.Trust
+	trust := s.Operator.Trust
 	if r.isStatusOnly {
 		return r.printRotation(trust, members, nil)
 	}
@@ -160,8 +164,8 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 		return err
 	}
 	defer next.Close()
-	progress := newProgress(r.e.stderr, time.Now())
-	deadline := time.Now().Add(s.timeout)
+	progress := term.NewProgress(r.e.stderr, time.Now())
+	deadline := time.Now().Add(s.Timeout)
 	if trust.IsRootChanging() {
 		r.stageText = "both roots are trusted: repeat the command to continue"
 		members, missing, err := r.awaitStates(ctx, s, next, progress, deadline, rootReady, rootReplaced)
@@ -169,7 +173,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 			return err
 		}
 		if len(missing) > 0 {
-			return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing,
+			return errors.Join(r.printRotation(trust, members, missing), session.SilentNodesError(missing,
 				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME; they "+
 					"then follow later"))
 		}
@@ -199,13 +203,15 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 		return err
 	}
 	return errors.Join(r.printRotation(trust, members, missing),
-		silentNodesError(missing, "no action needed: hosts that come back learn of it from the first member they meet"))
+		session.SilentNodesError(missing,
+			"no action needed: hosts that come back learn of it from the first member they meet"))
 }
 
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
 // one of the states. It returns all members, and the names of the members that are still missing at the deadline.
 func (r *rootRotation) awaitStates(
-	ctx context.Context, s *session, next *homedir.Succession, progress *progress, deadline time.Time, states ...string,
+	ctx context.Context, s *session.Session, next *homedir.Succession, progress *term.Progress, deadline time.Time,
+	states ...string,
 ) ([]rootMember, []string, error) {
 	told := 0
 	for {
@@ -232,10 +238,10 @@ func (r *rootRotation) awaitStates(
 		}
 		var missing []string
 		for _, m := range members {
-			progress.updateNode(safeText(m.Node), m.State, detailSuffix(m.Problem))
+			progress.UpdateNode(term.SafeText(m.Node), m.State, detailSuffix(m.Problem))
 			if !slices.Contains(states, m.State) &&
 				!slices.Contains(r.skippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
-				missing = append(missing, safeText(m.Node))
+				missing = append(missing, term.SafeText(m.Node))
 			}
 		}
 		if len(missing) == 0 || time.Now().After(deadline) {
@@ -249,25 +255,27 @@ func (r *rootRotation) awaitStates(
 
 // fetchRotationProgress returns the members that a rotation waits for, each with its signed progress report. It
 // returns an error if a member is too old for a rotation.
-func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (members []rootMember, err error) {
-	calling, cancel := context.WithTimeout(ctx, s.timeout)
+func (r *rootRotation) fetchRotationProgress(
+	ctx context.Context, s *session.Session,
+) (members []rootMember, err error) {
+	calling, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	answer, err := s.ListMembers(calling, new(secgossipv1.ListMembersRequest))
 	if err != nil {
 		return nil, err
 	}
-	listed := viewsOf(answer.GetMembers())
+	listed := cluster.MembersOf(answer.GetMembers())
 	for _, m := range listed {
-		if !m.isGone() {
+		if !m.IsGone() {
 			members = append(members, rootMember{Node: m.Name, Status: m.Status, State: rootNotReached})
 		}
 	}
 	for _, name := range r.knownNodes {
-		if !slices.ContainsFunc(listed, func(m memberView) bool { return m.Name == name }) {
+		if !slices.ContainsFunc(listed, func(m cluster.Member) bool { return m.Name == name }) {
 			members = append(members, rootMember{Node: name, Status: "away", State: rootNotReached})
 		}
 	}
-	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
+	if older := cluster.MembersOlderThan(succession.MinVersion, listed); len(older) > 0 {
 		return nil, problem.OldAgent.Wrap(fmt.Errorf(
 			"some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
 			"upgrade secgossip there; or, if they are gone for good, run {} for each. Nothing was changed",
@@ -280,11 +288,11 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 			mayBeProgram[m.GetName()] = true
 		}
 	}
-	newest, _ := s.operator.Trust.NewestRoot()
+	newest, _ := s.Operator.Trust.NewestRoot()
 	_, err = s.Ask(calling, rpcauth.QueryRequest{
-		Name: rpcauth.RootQuery, Ack: len(mayBeProgram) > 0, Timeout: min(s.timeout, outcomeTimeout),
+		Name: rpcauth.RootQuery, Ack: len(mayBeProgram) > 0, Timeout: min(s.Timeout, builtinTimeout),
 	}, client.QueryCallbacks{
-		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.operator.Trust.NewestRoot() },
+		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.Operator.Trust.NewestRoot() },
 		Replied: func(reply client.Reply) {
 			isReached[reply.Node] = true
 			state, err := succession.ParseState(reply.Payload)
@@ -294,7 +302,7 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 			}
 			members[i].report, members[i].Problem, members[i].State = &state, state.Problem, stateTrustsOldRoot
 			switch {
-			case state.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
+			case state.Root != newest || !s.Operator.Trust.IsRootChanging() && !s.Operator.Trust.IsRootReplaced():
 			case !state.IsReady:
 				members[i].State = stateTrustsBothRoots
 			case state.IsReplaced:
@@ -324,7 +332,7 @@ func (r *rootRotation) isOlderProgram(node string) bool { return r.programs[node
 func (r *rootRotation) checkSkippedNodes(members []rootMember) error {
 	for _, name := range r.skippedNodes {
 		if !slices.ContainsFunc(members, func(m rootMember) bool { return m.Node == name }) {
-			return fmt.Errorf("%w: --without %.64q: no member has this name", errUsage, name)
+			return fmt.Errorf("%w: --without %.64q: no member has this name", session.ErrUsage, name)
 		}
 	}
 	return nil
@@ -344,9 +352,10 @@ func (r *rootRotation) printRotation(trust *pki.Trust, members []rootMember, mis
 		view.Phase, text = "replaced", "The root was replaced"
 	}
 	return r.e.printResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", text, view.Root[:16], formatDate(until))
-		writeTable(w, tableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, members, func(m rootMember) []string {
-			return []string{safeText(m.Node), safeText(m.Status), m.State, safeText(m.Problem)}
-		}))
+		fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", text, view.Root[:16], term.FormatDate(until))
+		term.WriteTable(w,
+			term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, members, func(m rootMember) []string {
+				return []string{term.SafeText(m.Node), term.SafeText(m.Status), m.State, term.SafeText(m.Problem)}
+			}))
 	})
 }

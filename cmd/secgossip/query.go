@@ -2,17 +2,19 @@ package main
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/reply"
@@ -49,7 +51,7 @@ func describeUnanswered(r client.Reply) (view unansweredView, text string) {
 	reason := unansweredReasons[r.Kind]
 	view = unansweredView{Node: r.Node, Reason: reason[0], Detail: string(r.Payload)}
 	if text = reason[1]; view.Detail != "" {
-		text += ": " + safeText(view.Detail)
+		text += ": " + term.SafeText(view.Detail)
 	}
 	return view, text
 }
@@ -74,7 +76,7 @@ func newQueryCmd(e *env) *cobra.Command {
 		req.Name, req.Ack = name, !noAck
 		if cmd.Flags().Changed("timeout") && req.Timeout == 0 {
 			return fmt.Errorf("%w: --timeout 0s: %v to %v are allowed",
-				errUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
+				session.ErrUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
 		}
 		return e.showQuery(cmd.Context(), &req, noAck)
 	})
@@ -105,7 +107,7 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 			switch hasReply = true; r.Kind {
 			case client.Ack:
 				view.Acks = append(view.Acks, r.Node)
-				e.printText("Ack from '%s'", safeText(r.Node))
+				e.printText("Ack from '%s'", term.SafeText(r.Node))
 			case client.Answer:
 				if utf8.Valid(r.Payload) {
 					view.Responses[r.Node] = string(r.Payload)
@@ -116,13 +118,13 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 					view.Binary[r.Node] = r.Payload
 				}
 				e.printText("Response from '%s': %s",
-					safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
+					term.SafeText(r.Node), term.SafeLines(strings.TrimSuffix(string(r.Payload), "\n")))
 			}
 		},
 		Unanswered: func(r client.Reply) {
 			unanswered, why := describeUnanswered(r)
 			view.UnansweredNodes = append(view.UnansweredNodes, unanswered)
-			e.printText("No answer from '%s': %s", safeText(r.Node), why)
+			e.printText("No answer from '%s': %s", term.SafeText(r.Node), why)
 		},
 	})
 	if err != nil {
@@ -150,13 +152,14 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 // there are no such hosts.
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
-		return silentNodesError(missing, "{} shows their status; a longer --timeout, or --relay-factor, may reach them",
+		return session.SilentNodesError(missing,
+			"{} shows their status; a longer --timeout, or --relay-factor, may reach them",
 			problem.Here("secgossip members"))
 	}
-	nodes := convertAll(unanswered, func(unanswered unansweredView) string { return safeText(unanswered.Node) })
-	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
+	nodes := lists.Convert(unanswered, func(unanswered unansweredView) string { return term.SafeText(unanswered.Node) })
+	err := fmt.Errorf("%w: %s", session.ErrUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
-		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)
+		err = fmt.Errorf("%w: %s; %w", session.ErrNotReached, strings.Join(missing, ", "), err)
 	}
 	return problem.New(err, "a longer --timeout gives their handlers more time; on these hosts, {} shows the results",
 		problem.OnOther("secgossip handlers runs"))
@@ -167,7 +170,7 @@ func (e *env) askWithWarnings(
 	ctx context.Context, req *rpcauth.QueryRequest, to client.QueryCallbacks,
 ) (missing []string, err error) {
 	if err := req.Check(); err != nil { // report a usage error before any connection error
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
 	s, err := e.connect()
 	if err != nil {
@@ -175,40 +178,17 @@ func (e *env) askWithWarnings(
 	}
 	defer s.Close()
 	to.Doubted = func(node string, err error) {
-		e.warn(fmt.Sprintf("reply in the name of node %s ignored: %v", safeText(node), err))
+		e.warn(fmt.Sprintf("reply in the name of node %s ignored: %v", term.SafeText(node), err))
 	}
 	missing, err = s.Ask(ctx, *req, to)
 	if err == nil {
-		s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
+		warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
 	}
 	if errors.Is(err, client.ErrQuery) {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
-	return missing, s.explainStreamEnd(err)
+	return missing, s.ExplainStreamEnd(err)
 }
 
-func newRespondCmd(e *env) *cobra.Command {
-	return acceptPayloadArgument(&cobra.Command{
-		Use:     "respond ID [PAYLOAD]",
-		Short:   "Answer a query on behalf of this host",
-		Example: "  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42",
-	}, func(cmd *cobra.Command, id string, args []string) error {
-		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {
-			return fmt.Errorf("%w: query id %.40q: want 32 hexadecimal digits, as stream shows them", errUsage, id)
-		}
-		payload, err := e.readPayload(args, reply.MaxPayload)
-		if err != nil {
-			return err
-		}
-		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
-			if _, err := s.RespondQuery(ctx,
-				&secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload}); err != nil {
-				return err
-			}
-			e.recordChange("the response to query %s was sent", id)
-			return e.printResult(struct {
-				QueryID string `json:"query_id"`
-			}{id}, func(w io.Writer) { fmt.Fprintln(w, "Response sent") })
-		})
-	})
-}
+// builtinTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
+const builtinTimeout = 3 * time.Second

@@ -8,6 +8,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -52,7 +54,7 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 				view.Acks = append(view.Acks, r.Node)
 				last = time.Now()
 				if verbose {
-					e.printText("\tAck from '%s'", safeText(r.Node))
+					e.printText("\tAck from '%s'", term.SafeText(r.Node))
 				}
 			},
 		})
@@ -73,8 +75,9 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	}
 	e.printText("Received less acks than live members! Missing acks from:")
 	for _, name := range missing {
-		e.printText("\t%s", safeText(name))
+		e.printText("\t%s", term.SafeText(name))
 	}
-	return silentNodesError(missing, "{} shows whether they failed meanwhile, and by which path packets get to them",
+	return session.SilentNodesError(missing,
+		"{} shows whether they failed meanwhile, and by which path packets get to them",
 		problem.Here("secgossip members"))
 }

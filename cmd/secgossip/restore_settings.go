@@ -10,6 +10,9 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -42,14 +45,17 @@ func readRestoredSettings(home homedir.Home) restoredSettings {
 
 func (r restoredSettings) writeSettings(w io.Writer) {
 	if r.err != nil {
-		fmt.Fprintf(w, "Its settings cannot be read: %s\n", safeText(r.err.Error()))
+		fmt.Fprintf(w, "Its settings cannot be read: %s\n", term.SafeText(r.err.Error()))
 		return
 	}
 	fmt.Fprintf(w, "Its settings have:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
-		listOrNone(r.handlerNames...), listOrNone(tagText(r.tags)), listOrNone(r.rpcAddr), listOrNone(r.metricsAddr))
+		listOrNone(r.handlerNames...), listOrNone(console.TagText(r.tags)), listOrNone(r.rpcAddr),
+		listOrNone(r.metricsAddr))
 }
 
-func listOrNone(items ...string) string { return cmp.Or(safeText(strings.Join(items, ", ")), "none") }
+func listOrNone(items ...string) string {
+	return cmp.Or(term.SafeText(strings.Join(items, ", ")), "none")
+}
 
 // missingSettings holds the settings that a restored home lacks in comparison with a running host.
 type missingSettings struct {
@@ -65,7 +71,7 @@ func (e *env) findMissingSettings(ctx context.Context, node string, own restored
 	if e.rpcAddr == "" || own.err != nil {
 		return nil
 	}
-	err := e.callAgent(ctx, func(ctx context.Context, s *session) error {
+	err := e.callAgent(ctx, func(ctx context.Context, s *session.Session) error {
 		info, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 		if err != nil {
 			return err
@@ -128,7 +134,8 @@ func (m *missingSettings) writeComparison(w io.Writer) {
 	} else {
 		fmt.Fprintf(w,
 			"In comparison with %s, it lacks:\n  handlers for: %s\n  tags of that host: %s\n  its own last tags: %s\n",
-			safeText(m.Node), listOrNone(m.Filters...), listOrNone(tagText(m.Tags)), listOrNone(tagText(m.FormerTags)))
+			term.SafeText(m.Node), listOrNone(m.Filters...), listOrNone(console.TagText(m.Tags)),
+			listOrNone(console.TagText(m.FormerTags)))
 	}
 	fmt.Fprint(w, "Copy missing settings from config.yaml, config.d and handlers of another host. No backup has programs or folders outside the home.\n")
 }

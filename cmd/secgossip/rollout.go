@@ -15,6 +15,9 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -58,7 +61,7 @@ func addRollingFlag(cmd *cobra.Command) *int {
 // checkRollingFlag returns a usage error if --rolling has a wrong number.
 func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 	if cmd.Flags().Changed("rolling") && (hosts < 1 || hosts > rpcauth.MaxEventNodes) {
-		return fmt.Errorf("%w: --rolling %d: want 1 to %d hosts", errUsage, hosts, rpcauth.MaxEventNodes)
+		return fmt.Errorf("%w: --rolling %d: want 1 to %d hosts", session.ErrUsage, hosts, rpcauth.MaxEventNodes)
 	}
 	return nil
 }
@@ -68,10 +71,10 @@ func hasSteps(r client.Rollout) bool {
 }
 
 // fireRolling runs `event --rolling`.
-func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequest,
+func (e *env) fireRolling(ctx context.Context, s *session.Session, req rpcauth.EventRequest,
 	hosts int, limit time.Duration,
 ) error {
-	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
+	warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
 	printer := e.newRolloutPrinter(s, req.Name, limit, false)
 	rollout, err := printer.run(ctx, hosts, func(options client.RolloutOptions) (client.Rollout, error) {
 		return s.FireRolling(ctx, req, options)
@@ -80,14 +83,14 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 		err = nil // the rollout has not stopped
 	}
 	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
-		return s.explainCallError(err)
+		return s.ExplainCallError(err)
 	}
 	view, results := rolledEventView{IsStopped: err != nil, Hosts: []rolledHostView{}}, []client.HostResult(nil)
 	for _, h := range rollout.Hosts {
 		view.Hosts = append(view.Hosts, rolledHostView{h.HostResult, newStepView(h)})
 		results = append(results, h.HostResult)
 	}
-	if err := e.printResult(view, func(w io.Writer) { writeTable(w, resultRows(results)) }); err != nil {
+	if err := e.printResult(view, func(w io.Writer) { term.WriteTable(w, resultRows(results)) }); err != nil {
 		return err
 	}
 	if len(req.Nodes) == 0 {
@@ -102,7 +105,7 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 		next := append(printer.listHints(rollout), problem.Do("the other hosts keep their state"))
 		return problem.New(explainStop(err, rollout), "{}", problem.Join("\n", next...))
 	case err != nil:
-		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
+		return fmt.Errorf("the rollout is incomplete: %w", s.ExplainStreamEnd(err))
 	case len(results) == 0:
 		return noTargetError()
 	}
@@ -113,7 +116,7 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 func offHostsError(r client.Rollout) error {
 	var hints []problem.Fix
 	off := verdict.ListHosts(statesOfRollout(r), verdict.Off)
-	lost := namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+	lost := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
 		return h.Node, h.Verdict.State == verdict.Off && h.EventID != ""
 	})
 	if len(lost) > 0 {
@@ -124,7 +127,7 @@ func offHostsError(r client.Rollout) error {
 		hints = append(hints,
 			problem.Do("hosts that are off or unknown get no event; fire it with --node when they are back"))
 	}
-	return silentNodesError(off, "{}", problem.Join("\n", hints...))
+	return session.SilentNodesError(off, "{}", problem.Join("\n", hints...))
 }
 
 // explainStop adds the causes to the error of a stopped rollout that its table does not show.
@@ -138,7 +141,7 @@ func explainStop(err error, r client.Rollout) error {
 }
 
 // setRolling runs `set --rolling`.
-func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueRequest,
+func (e *env) setRolling(ctx context.Context, s *session.Session, req rpcauth.ValueRequest,
 	hosts int, limit time.Duration,
 ) error {
 	printer := e.newRolloutPrinter(s, req.Name, limit, true)
@@ -155,7 +158,7 @@ func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueReque
 			return problem.New(err, "to finish, run the command again; {}",
 				problem.Join("\n", printer.listRollbackHints(rollout)...))
 		}
-		return printer.explainSetError(s.explainStreamEnd(err), rollout)
+		return printer.explainSetError(s.ExplainStreamEnd(err), rollout)
 	}
 	e.recordChange("the value of %s was changed", req.Name)
 	view := newValueView(rollout.Value)
@@ -165,7 +168,9 @@ func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueReque
 }
 
 // printStoppedRollout prints for each host the text that it runs, and its state in the rollout.
-func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.ValueRequest, r client.Rollout) error {
+func (e *env) printStoppedRollout(
+	ctx context.Context, s *session.Session, req rpcauth.ValueRequest, r client.Rollout,
+) error {
 	view := stoppedValueView{Name: req.Name, Value: string(req.Text), IsStopped: true, Present: newValueView(r.Value)}
 	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // optional details
 	for _, h := range r.Hosts {
@@ -184,7 +189,7 @@ func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.V
 		view.Hosts = append(view.Hosts, host)
 	}
 	return e.printResult(view, func(w io.Writer) {
-		writeTable(w, hostTable(view.Hosts, func(h hostValueView) string { return h.describeState(view.Value) }))
+		term.WriteTable(w, hostTable(view.Hosts, func(h hostValueView) string { return h.describeState(view.Value) }))
 	})
 }
 
@@ -196,7 +201,7 @@ func (p *rolloutPrinter) explainSetError(err error, r client.Rollout) error {
 	if !errors.Is(err, client.ErrRolloutStopped) {
 		return explainValueError(err, p.name)
 	}
-	text, next := safeText(string(r.Value.GetText())), append(p.listHints(r), p.listRollbackHints(r)...)
+	text, next := term.SafeText(string(r.Value.GetText())), append(p.listHints(r), p.listRollbackHints(r)...)
 	state := "is still " + text
 	switch isOvertaken := errors.Is(err, client.ErrRolloutOvertaken); {
 	case r.Value == nil && isOvertaken:

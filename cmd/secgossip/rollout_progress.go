@@ -11,6 +11,10 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -20,7 +24,7 @@ import (
 // rolloutPrinter prints the progress of a rollout, and collects the facts for its hints.
 type rolloutPrinter struct {
 	env        *env
-	output     *runPrinter
+	output     *console.RunPrinter
 	name       string
 	limit      time.Duration // of each step
 	isForValue bool
@@ -32,9 +36,10 @@ type rolloutPrinter struct {
 	isIntroduced map[string]bool // hosts that warnOfHosts has examined
 }
 
-func (e *env) newRolloutPrinter(s *session, name string, limit time.Duration, isForValue bool) *rolloutPrinter {
+func (e *env) newRolloutPrinter(s *session.Session, name string, limit time.Duration, isForValue bool) *rolloutPrinter {
 	return &rolloutPrinter{
-		env: e, output: e.newRunPrinter(s, name), name: name, limit: cmp.Or(limit, defaultHandlerWait),
+		env: e, output: console.NewRunPrinter(s, name, e.stderr, e.showsOutput), name: name,
+		limit:      cmp.Or(limit, defaultHandlerWait),
 		isForValue: isForValue, hasNoNotes: make(map[string]bool), wasUnsettled: make(map[string]bool),
 		eventHosts: make(map[string]bool), isIntroduced: make(map[string]bool),
 	}
@@ -44,15 +49,15 @@ func (e *env) newRolloutPrinter(s *session, name string, limit time.Duration, is
 func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.RolloutOptions) (client.Rollout, error)) (
 	client.Rollout, error,
 ) {
-	stopOutput := p.output.follow(ctx, "")
+	stopOutput := p.output.Follow(ctx, "")
 	r, err := roll(client.RolloutOptions{
 		Hosts: hosts, Limit: p.limit, OnStep: p.noteStep, OnNotice: p.showNotice,
 		OnChange: func(h client.RolloutHost) { p.showHost(ctx, h) },
 	})
 	stopOutput()
-	runs := convertAll(r.Hosts, p.runOf)
-	p.output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
-	p.output.printBlocked(ctx, statesOfRollout(r))
+	runs := lists.Convert(r.Hosts, p.runOf)
+	p.output.PrintRuns(ctx, slices.DeleteFunc(runs, func(run console.HostRun) bool { return !run.MayBeActive() }))
+	p.output.PrintBlocked(ctx, statesOfRollout(r))
 	return r, err
 }
 
@@ -64,16 +69,16 @@ func statesOfRollout(r client.Rollout) map[string]verdict.State {
 	return states
 }
 
-func (p *rolloutPrinter) runOf(h client.RolloutHost) hostRun {
-	return hostRun{node: h.Node, id: h.EventID, state: h.State, hasNoNotes: p.hasNoNotes[h.Node]}
+func (p *rolloutPrinter) runOf(h client.RolloutHost) console.HostRun {
+	return console.HostRun{Node: h.Node, Id: h.EventID, State: h.State, HasNoNotes: p.hasNoNotes[h.Node]}
 }
 
 func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
 	p.env.recordChange("the rollout of %s has begun, and starts no further step", p.name)
 	run := p.runOf(h)
-	if p.output.noteRun(run); !run.mayBeActive() && h.Verdict.State != verdict.Unconfirmed {
-		p.output.print(fmt.Sprintf("%s  %-6s %4.1f s", safeText(h.Node), h.State, h.Duration.Seconds()))
-		p.output.printRuns(ctx, []hostRun{run})
+	if p.output.NoteRun(run); !run.MayBeActive() && h.Verdict.State != verdict.Unconfirmed {
+		p.output.Print(fmt.Sprintf("%s  %-6s %4.1f s", term.SafeText(h.Node), h.State, h.Duration.Seconds()))
+		p.output.PrintRuns(ctx, []console.HostRun{run})
 	}
 }
 
@@ -82,9 +87,9 @@ func (p *rolloutPrinter) showNotice(node string, notice client.Notice) {
 	case client.NoNotes:
 		p.hasNoNotes[node] = true
 	case client.HostDown:
-		p.output.print(safeText(node) + ": " + describeDownHost(p.stepBegunAt.Add(p.limit)))
+		p.output.Print(term.SafeText(node) + ": " + describeDownHost(p.stepBegunAt.Add(p.limit)))
 	case client.NoKeeper:
-		p.output.print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
+		p.output.Print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
 	}
 }
 
@@ -104,12 +109,12 @@ func (p *rolloutPrinter) warnOfHosts(answers map[string]*secgossipv1.ValueProgre
 	byWarning := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(answers)) {
 		if warning := p.warningFor(answers[node]); warning != "" && !p.isIntroduced[node] {
-			byWarning[warning] = append(byWarning[warning], safeText(node))
+			byWarning[warning] = append(byWarning[warning], term.SafeText(node))
 		}
 		p.isIntroduced[node] = true
 	}
 	for _, warning := range slices.Sorted(maps.Keys(byWarning)) {
-		p.output.print(fmt.Sprintf("secgossip: on %s, %s", strings.Join(byWarning[warning], ", "), warning))
+		p.output.Print(fmt.Sprintf("secgossip: on %s, %s", strings.Join(byWarning[warning], ", "), warning))
 	}
 }
 
@@ -141,14 +146,14 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 		switch {
 		case h.EventID == "" || state.IsOK():
 			continue
-		case state == verdict.Failed && p.output.hasPrintedFailure(h.Node):
+		case state == verdict.Failed && p.output.HasPrintedFailure(h.Node):
 		case state == verdict.Running, state == verdict.Failing:
 			hints = append(hints, problem.Do("the run goes on; if it needs more time, use {}", longerWait))
 		default:
 			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID}, state))
 		}
 		if p.wasUnsettled[h.Node] {
-			repeaters = append(repeaters, safeText(h.Node))
+			repeaters = append(repeaters, term.SafeText(h.Node))
 		}
 	}
 	if len(repeaters) > 0 {
@@ -163,13 +168,14 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
 	present := cmp.Or(newValueView(r.Value), &valueView{Name: p.name, Value: "EARLIER-TEXT"})
 	hints := []problem.Fix{problem.Do("to go back, run {}", problem.Here(present.setCommand("--wait")))}
-	skipped := namesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
-		return safeText(h.Node), p.eventHosts[h.Node] && h.Verdict.State != verdict.NoHandler
+	skipped := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+		return term.SafeText(h.Node), p.eventHosts[h.Node] && h.Verdict.State != verdict.NoHandler
 	})
 	if len(skipped) == 0 {
 		return hints
 	}
-	event := commandWithText(present.Value, "event", "--wait=done", "--node", shell.Quote(strings.Join(skipped, ",")),
+	event := term.CommandWithText(present.Value, "event", "--wait=done", "--node",
+		shell.Quote(strings.Join(skipped, ",")),
 		p.name)
 	return append(hints, problem.Do("no handler has set:{} on {}, so also run {}", p.name, strings.Join(skipped, ", "),
 		problem.Here(event)))

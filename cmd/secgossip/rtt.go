@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
 // rttView is the JSON output of `rtt`.
@@ -29,16 +31,16 @@ func newRTTCmd(e *env) *cobra.Command {
 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && args[1] == "" {
-				return fmt.Errorf("%w: the second NODE is empty", errUsage)
+				return fmt.Errorf("%w: the second NODE is empty", session.ErrUsage)
 			}
 			request := &secgossipv1.EstimateRoundTripRequest{From: args[0]}
 			if len(args) > 1 {
 				request.To = args[1]
 			}
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.EstimateRoundTrip(ctx, request)
 				if connect.CodeOf(err) == connect.CodeNotFound {
-					e.warnOfUnmatched(s.fetchMembers(ctx), args, nil)
+					e.warnOfUnmatched(fetchMembers(ctx, s), args, nil)
 				}
 				if err != nil {
 					return err
@@ -46,7 +48,7 @@ func newRTTCmd(e *env) *cobra.Command {
 				view := rttView{From: answer.GetFrom(), To: answer.GetTo(), Milli: 1000 * answer.GetRttS()}
 				return e.printResult(view, func(w io.Writer) {
 					fmt.Fprintf(w, "Estimated %s <-> %s rtt: %.3f ms\n",
-						safeText(view.From), safeText(view.To), view.Milli)
+						term.SafeText(view.From), term.SafeText(view.To), view.Milli)
 				})
 			})
 		},

@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -35,7 +37,7 @@ func isSerf(program string) bool {
 // runSerf runs a Serf command line and returns its exit code. limit is how long to wait for the agent; zero
 // means one minute.
 func (e *env) runSerf(args []string, limit time.Duration) int {
-	var s *session
+	var s *session.Session
 	defer func() {
 		if s != nil {
 			s.Close()
@@ -67,9 +69,9 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 		},
 		Hint: func(err error) string {
 			if s != nil {
-				err = s.explainCallError(err)
+				err = s.ExplainCallError(err)
 			}
-			return safeLines(e.localizeHint(hintOf(err)))
+			return term.SafeLines(e.localizeHint(session.HintOf(err)))
 		},
 		DefineAgentFlags: func(flags *flag.FlagSet) { defineHandlerFlags(flags, &handlerFlags) },
 		RunAgent:         func(flags config.Config, files []string) int { return e.serfAgent(flags, handlerFlags, files) },
@@ -81,7 +83,7 @@ func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files
 	from, log, err := os.Pipe()
 	if err != nil {
 		e.warn(err.Error())
-		return exitFailed
+		return session.ExitFailed
 	}
 	written := make(chan struct{})
 	go func() {
@@ -96,7 +98,7 @@ func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files
 	home, err := e.home()
 	if err != nil {
 		fmt.Fprintf(log, "==> %v\n", err)
-		return exitFailed
+		return session.ExitFailed
 	}
 	own := settings.NewFiles(home, nil)
 	merge := func(inHome settings.Values, err error) (settings.Settings, error) {
@@ -116,8 +118,8 @@ func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files
 	}
 	all, err := merge(own.Read())
 	if err != nil {
-		fmt.Fprintf(log, "==> %s\n", safeLines(err.Error()))
-		return exitFailed
+		fmt.Fprintf(log, "==> %s\n", term.SafeLines(err.Error()))
+		return session.ExitFailed
 	}
 	signals, last := make(chan os.Signal, 4), make(chan os.Signal, 4)
 	signal.Notify(last, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -135,21 +137,21 @@ func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
 	err = agent.Run(release(), home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
-		fmt.Fprintf(log, "==> %s\n", safeLines(rpc.ErrorText(err)))
-		if hint := hintOf(err); hint != nil {
-			e.warn("hint: " + safeLines(e.localizeHint(hint)))
+		fmt.Fprintf(log, "==> %s\n", term.SafeLines(rpc.ErrorText(err)))
+		if hint := session.HintOf(err); hint != nil {
+			e.warn("hint: " + term.SafeLines(e.localizeHint(hint)))
 		}
 	}
 	if err != nil || hasSkippedLeave.Load() {
-		return exitFailed
+		return session.ExitFailed
 	}
-	return exitDone
+	return session.ExitDone
 }
 
 // sanitizeIfTerminal returns a writer that replaces unprintable characters if w is a terminal. Otherwise it returns
 // w, so that programs get unchanged output.
 func sanitizeIfTerminal(w io.Writer) io.Writer {
-	if _, ok := terminalOf(w); ok {
+	if _, ok := term.TerminalOf(w); ok {
 		return printableWriter{w}
 	}
 	return w
@@ -159,7 +161,7 @@ type printableWriter struct{ io.Writer }
 
 func (p printableWriter) Write(text []byte) (int, error) {
 	shown := strings.Map(func(r rune) rune {
-		if r == '\n' || r == '\t' || isSafe(r) {
+		if r == '\n' || r == '\t' || term.IsSafe(r) {
 			return r
 		}
 		return '?'
@@ -202,7 +204,7 @@ func (e *env) addSerfFormatFlag(cmd *cobra.Command) *cobra.Command {
 		if typed := cmd.InheritedFlags().Lookup("timeout"); typed != nil && typed.Changed {
 			limit = e.timeout
 		}
-		if e.runSerf(append(line, args...), limit) != exitDone {
+		if e.runSerf(append(line, args...), limit) != session.ExitDone {
 			return errReported
 		}
 		return nil

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -47,20 +49,20 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			}
 			defer s.Close()
 			explain := func(err error) string {
-				err = s.explainCallError(err)
-				if hint := hintOf(err); hint != nil {
+				err = s.ExplainCallError(err)
+				if hint := session.HintOf(err); hint != nil {
 					return rpc.ErrorText(err) + "; " + e.localizeHint(hint)
 				}
 				return rpc.ErrorText(err)
 			}
 			p, err := proxy.New(proxy.Config{Agent: serf.New(s.Client), Explain: explain, AuthKey: key, Allow: allow})
 			if err != nil {
-				return fmt.Errorf("%w: --allow %w", errUsage, err)
+				return fmt.Errorf("%w: --allow %w", session.ErrUsage, err)
 			}
 			listener, err := proxy.Listen(listen)
 			switch {
 			case errors.Is(err, proxy.ErrAddress):
-				return fmt.Errorf("%w: --listen %w", errUsage, err)
+				return fmt.Errorf("%w: --listen %w", session.ErrUsage, err)
 			case errors.Is(err, errno.AddrInUse):
 				return problem.New(err, "choose another port with --listen. The agent uses 7373 by default")
 			case err != nil:
@@ -68,10 +70,10 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := e.untilInterrupted(cmd.Context())
 			defer stop()
-			view := proxyView{Listen: listener.Addr().String(), Agent: s.addr, Allow: allow}
+			view := proxyView{Listen: listener.Addr().String(), Agent: s.Addr, Allow: allow}
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n",
-					safeText(view.Agent), view.Listen)
+					term.SafeText(view.Agent), view.Listen)
 			}); err != nil {
 				return err
 			}
@@ -102,12 +104,12 @@ func authKey(file string) (string, error) {
 	}
 	text, err := textfile.Decode(raw)
 	if err != nil {
-		return "", fmt.Errorf("%w: --auth-key-file %s: %w", errUsage, file, err)
+		return "", fmt.Errorf("%w: --auth-key-file %s: %w", session.ErrUsage, file, err)
 	}
 	key := strings.TrimSpace(string(text))
 	if key == "" || len(raw) > maxPassphrase || strings.Contains(key, "\n") {
 		return "", fmt.Errorf("%w: --auth-key-file %s: want one line, of at most %d bytes",
-			errUsage, file, maxPassphrase)
+			session.ErrUsage, file, maxPassphrase)
 	}
 	return key, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -45,15 +46,15 @@ func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 func (a *agentSetup) firstSettings() (settings.InitialConfig, error) {
 	first := settings.InitialConfig{Advertise: advertisedAddresses(a.advertise)}
 	if _, err := first.Marshal(); err != nil {
-		return first, fmt.Errorf("%w: --advertise: %w", errUsage, err)
+		return first, fmt.Errorf("%w: --advertise: %w", session.ErrUsage, err)
 	}
 	first.EventHandlers, first.HandlerWritable, first.HandlerNetwork = a.handlers, a.writablePaths, a.hasNetwork
 	if _, err := first.Marshal(); err != nil {
-		return first, fmt.Errorf("%w: --event-handler: %w", errUsage, err)
+		return first, fmt.Errorf("%w: --event-handler: %w", session.ErrUsage, err)
 	}
 	for _, path := range a.writablePaths {
 		if !filepath.IsAbs(path) {
-			return first, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", errUsage, path)
+			return first, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", session.ErrUsage, path)
 		}
 	}
 	return first, nil
@@ -74,7 +75,7 @@ func (a *agentSetup) checkStartable(home homedir.Home) error {
 		return nil
 	}
 	return problem.New(
-		fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, home),
+		fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", session.ErrUsage, home),
 		"nothing was created. {}", startHint(isServiceInstalled(), isRoot))
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/host/systemd"
 )
 
@@ -16,7 +17,7 @@ import (
 // without a terminal, because sshd sends no signal. The journal is exempt, because it may restart.
 func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	out, ok := fileOf(e.stdout)
+	out, ok := term.FileOf(e.stdout)
 	if !ok || systemd.IsJournal(out) {
 		return ctx, cancel
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
 // fakeStream returns its lines, and then its error.
@@ -39,8 +41,8 @@ func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
 	} {
 		var got []string
 		stream := &renewingStream[string]{
-			receiver: &test.first, warn: func(string, ...any) { got = append(got, "!") },
-			reopen: func() (receiver[string], error) { return &test.second, nil },
+			Receiver: &test.first, warn: func(string, ...any) { got = append(got, "!") },
+			reopen: func() (session.Receiver[string], error) { return &test.second, nil },
 		}
 		line, err := stream.Receive()
 		for ; err == nil; line, err = stream.Receive() {

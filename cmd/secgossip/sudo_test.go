@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
@@ -18,7 +19,7 @@ func TestMissingClientOfRootNamesTheUserOfSudo(t *testing.T) {
 	at := homedir.Home(t.TempDir())
 	_, err := at.LoadClient(time.Now())
 	for chosen, want := range map[string]bool{"": true, string(at): false} {
-		hint := hintOf((&env{homeDir: chosen}).explainMissingClient(at, err)).String()
+		hint := session.HintOf((&env{homeDir: chosen}).explainMissingClient(at, err)).String()
 		if got := strings.Contains(hint, "alice") && strings.Contains(hint, "without sudo"); got != want {
 			t.Errorf("--home %q: got the hint %q, want a hint about sudo: %t", chosen, hint, want)
 		}

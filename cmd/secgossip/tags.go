@@ -10,6 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
@@ -21,29 +24,29 @@ func newTagsCmd(e *env) *cobra.Command {
 		Example: "  secgossip tags --set role=web --delete canary",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
-				return fmt.Errorf("%w: nothing to change: use --set or --delete", errUsage)
+				return fmt.Errorf("%w: nothing to change: use --set or --delete", session.ErrUsage)
 			}
 			tags, err := parseTags("--set", set)
 			if err != nil {
-				return fmt.Errorf("%w: %w", errUsage, err)
+				return fmt.Errorf("%w: %w", session.ErrUsage, err)
 			}
 			for i, name := range deleted {
 				if deleted[i], err = scalar.ParseText(name); err != nil {
-					return fmt.Errorf("%w: --delete %w", errUsage, err)
+					return fmt.Errorf("%w: --delete %w", session.ErrUsage, err)
 				}
 			}
-			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				e.warnOfMissingTags(ctx, s, deleted)
 				answer, err := s.UpdateTags(ctx, &secgossipv1.UpdateTagsRequest{Set: tags, Delete: deleted})
 				if err != nil {
 					return err
 				}
 				e.recordChange("the tags were changed")
-				currentTags := orEmpty(answer.GetTags())
+				currentTags := cluster.OrEmpty(answer.GetTags())
 				return e.printResult(map[string]map[string]string{"tags": currentTags}, func(w io.Writer) {
 					fmt.Fprintln(w, "Successfully updated agent tags")
 					for _, name := range slices.Sorted(maps.Keys(currentTags)) {
-						fmt.Fprintf(w, "    %s = %s\n", safeText(name), safeText(currentTags[name]))
+						fmt.Fprintf(w, "    %s = %s\n", term.SafeText(name), term.SafeText(currentTags[name]))
 					}
 				})
 			})

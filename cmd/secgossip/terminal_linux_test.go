@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
@@ -62,7 +63,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 func TestNoEscapeSequenceOfTheClusterReachesTheTerminal(t *testing.T) {
 	terminal, screen := newTerminal(t)
 	lines := bufio.NewReader(screen)
-	for what, to := range map[string]io.Writer{"serf": terminal, "--format": &output{Writer: terminal}} {
+	for what, to := range map[string]io.Writer{"serf": terminal, "--format": &term.Output{Writer: terminal}} {
 		_, err := io.WriteString(sanitizeIfTerminal(to), "load\x1b[2J\n")
 		check(t, err)
 		got, err := lines.ReadString('\n') // the kernel may deliver a line in parts

@@ -13,6 +13,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
@@ -32,7 +34,7 @@ type theftCommand struct {
 
 	home   homedir.Home
 	keeper homedir.KeeperOptions
-	agent  *session             // uses the host socket, because a stolen keeper may have revoked all clients
+	agent  *session.Session     // uses the host socket, because a stolen keeper may have revoked all clients
 	values []*secgossipv1.Value // the values that the agent stored before the trust list
 }
 
@@ -53,20 +55,22 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	for _, flag := range []string{"list", "client", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s",
-				errUsage, flag)
+				session.ErrUsage, flag)
 		}
 	}
 	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
-		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES", errUsage)
+		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES",
+			session.ErrUsage)
 	}
 	if c.sinceFlag == "" && len(c.keptNodes) == 0 {
-		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
+		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", session.ErrUsage)
 	}
 	if len(c.req.GetReason()) > maxReason {
-		return theft, fmt.Errorf("%w: --reason of %d bytes: at most %d", errUsage, len(c.req.GetReason()), maxReason)
+		return theft, fmt.Errorf("%w: --reason of %d bytes: at most %d", session.ErrUsage, len(c.req.GetReason()),
+			maxReason)
 	}
 	if theft.Name, err = pki.ParseName(args[0]); err != nil {
-		return theft, fmt.Errorf("%w: evict %.64q: %w", errUsage, args[0], err)
+		return theft, fmt.Errorf("%w: evict %.64q: %w", session.ErrUsage, args[0], err)
 	}
 	for _, name := range c.keptNodes {
 		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
@@ -74,13 +78,13 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	for _, text := range c.leftOut {
 		name, err := pki.ParseName(strings.ToLower(scalar.Trim(text)))
 		if err != nil {
-			return theft, fmt.Errorf("%w: --without %.64q: %w", errUsage, text, err)
+			return theft, fmt.Errorf("%w: --without %.64q: %w", session.ErrUsage, text, err)
 		}
 		theft.Without = append(theft.Without, name)
 	}
 	if c.sinceFlag != "" {
 		if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, time.Now()); err != nil {
-			return theft, fmt.Errorf("%w: --since %w", errUsage, err)
+			return theft, fmt.Errorf("%w: --since %w", session.ErrUsage, err)
 		}
 	}
 	return theft, nil
@@ -112,7 +116,7 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 	view.hasSince = !theft.Since.IsZero()
 	view.addCancellations(plan, c.root.file)
 	if plan.EndsClients {
-		view.Values = convertAll(c.values, newValueView)
+		view.Values = lists.Convert(c.values, newValueView)
 	}
 	if !c.isDryRun {
 		if err := view.undecidedError(); err != nil {
@@ -147,7 +151,7 @@ func (c *theftCommand) connectLocalAgent() (err error) {
 // c.values. The call also makes the agent write its records to disk.
 func (c *theftCommand) checkAgent(ctx context.Context) error {
 	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
-		return problem.New(fmt.Errorf("%w: %w", errUnreachable, err),
+		return problem.New(fmt.Errorf("%w: %w", session.ErrUnreachable, err),
 			"run this as root on a host of the cluster whose agent runs: {}. An evicted agent starts, too",
 			problem.Here("systemctl start secgossip"))
 	}
@@ -164,7 +168,7 @@ func (c *theftCommand) sendTrustList(
 	ctx context.Context, req *secgossipv1.TakeTrustListRequest,
 ) (*secgossipv1.TakeTrustListResponse, error) {
 	answer, err := rpc.CallWithTimeout(ctx, c.e.timeout, c.agent.TakeTrustList, req)
-	return answer, c.agent.explainCallError(err)
+	return answer, c.agent.ExplainCallError(err)
 }
 
 // signAndSpread signs the trust list, sends it to the agent, and waits for the members. The list is in effect
@@ -212,7 +216,7 @@ func (c *theftCommand) activateKeeper(ctx context.Context, plan *homedir.Recover
 	}
 	if _, err := c.agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
 		return problem.New(fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node,
-			c.agent.explainCallError(err)),
+			c.agent.ExplainCallError(err)),
 			"run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
@@ -45,9 +47,9 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 		if cancelled.IsBan {
 			verb = "ban"
 		}
-		command := fmt.Sprintf("secgossip %s %s %s", verb, cancelled.Kind, safeText(string(cancelled.Name)))
+		command := fmt.Sprintf("secgossip %s %s %s", verb, cancelled.Kind, term.SafeText(string(cancelled.Name)))
 		// The attacker may have chosen the reason, so include it only if it needs no escaping.
-		isPlain := safeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
+		isPlain := term.SafeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
 		if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {
 			command += " --reason " + shell.Quote(cancelled.Reason)
 		}
@@ -69,7 +71,7 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 		}
 		view.SafeValues = append(view.SafeValues, safeValue)
 	}
-	view.Undecided = convertAll(plan.Undecided, func(name pki.Name) string { return string(name) })
+	view.Undecided = lists.Convert(plan.Undecided, func(name pki.Name) string { return string(name) })
 }
 
 // undecidedError returns an error if an evicted keeper would return, and the operator has not named that keeper.
@@ -79,13 +81,14 @@ func (view *theftView) undecidedError() error {
 	}
 	var evictions []string
 	for _, name := range view.Undecided {
-		text := safeText(name)
+		text := term.SafeText(name)
 		if i := slices.IndexFunc(view.Cancelled, func(cancelled cancelledView) bool {
 			return cancelled.Name == name
 		}); i >= 0 {
 			cancelled := view.Cancelled[i]
 			since := cancelled.KnownSince.Format(time.RFC3339)
-			text += fmt.Sprintf(" (evicted by %s at %s: %q)", safeText(cancelled.SignedBy), since, cancelled.Reason)
+			text += fmt.Sprintf(" (evicted by %s at %s: %q)", term.SafeText(cancelled.SignedBy), since,
+				cancelled.Reason)
 		}
 		evictions = append(evictions, text)
 	}
@@ -96,7 +99,7 @@ func (view *theftView) undecidedError() error {
 
 func (view *theftView) undecidedHint() string {
 	return fmt.Sprintf("if the attacker has evicted a keeper, add --stay %[1]s. If you have, add --without %[1]s",
-		safeText(strings.Join(view.Undecided, ",")))
+		term.SafeText(strings.Join(view.Undecided, ",")))
 }
 
 // showCancellations prints all cancelled evictions and bans. It has no limit, because the attacker could otherwise
@@ -114,16 +117,16 @@ func (view *theftView) showCancellations(w io.Writer) {
 			kind = "keeper"
 		}
 		rows = append(rows, []string{
-			safeText(cancelled.Name), kind, cancelled.Verb,
-			cancelled.KnownSince.Format(time.RFC3339), safeText(cancelled.SignedBy),
-			safeText(cmp.Or(cancelled.Reason, "-")),
+			term.SafeText(cancelled.Name), kind, cancelled.Verb,
+			cancelled.KnownSince.Format(time.RFC3339), term.SafeText(cancelled.SignedBy),
+			term.SafeText(cmp.Or(cancelled.Reason, "-")),
 		})
 		if !slices.Contains(commands, cancelled.Command) {
 			commands = append(commands, cancelled.Command)
 		}
 		hasNode = hasNode || cancelled.Kind == pki.KindNode.String()
 	}
-	writeTable(w, rows)
+	term.WriteTable(w, rows)
 	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Repeat those that you have ordered, on a keeper:")
 	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
 	switch {
@@ -151,8 +154,8 @@ func (view *theftView) showValues(w io.Writer) {
 			commands = append(commands, safeValue.Command)
 		} else if safeValue.Value != "" {
 			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s",
-				safeText(safeValue.Name), safeText(safeValue.Value),
-				safeText(safeValue.SetBy), safeText(safeValue.EvictedBy)))
+				term.SafeText(safeValue.Name), term.SafeText(safeValue.Value),
+				term.SafeText(safeValue.SetBy), term.SafeText(safeValue.EvictedBy)))
 		}
 	}
 	if len(commands) > 0 {
@@ -173,6 +176,6 @@ func (view *theftView) showValues(w io.Writer) {
 		fmt.Fprintln(w, "These values end. They may be from the attacker or an evicted client, so do not copy them:")
 	}
 	for _, v := range later {
-		fmt.Fprintf(w, "  # %s: %s\n", safeText(v.Name), v.describe()) // harmless if pasted into a shell
+		fmt.Fprintf(w, "  # %s: %s\n", term.SafeText(v.Name), v.describe()) // harmless if pasted into a shell
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
@@ -59,8 +62,8 @@ type bannedView struct {
 func newTheftView(stolen pki.Name, plan *homedir.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
-		KeptNodes:             convertAll(plan.Stay, viewOfRecoveryIdentity),
-		InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity),
+		KeptNodes:             lists.Convert(plan.Stay, viewOfRecoveryIdentity),
+		InvalidatedIdentities: lists.Convert(plan.Ended, viewOfRecoveryIdentity),
 		Bans:                  []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
 	for _, ban := range plan.Bans {
@@ -85,11 +88,12 @@ func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
 
 // asError returns the error for the exit code.
 func (view *theftView) asError() error {
-	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first "+
-		"member they meet. Until then they may accept the attacker")
+	err := session.SilentNodesError(view.MissingNodes,
+		"no action needed: these hosts get the trust list from the first "+
+			"member they meet. Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
 		err = errors.Join(problem.New(
-			fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))),
+			fmt.Errorf("%w: %s", session.ErrMembersTooOld, term.SafeText(strings.Join(view.OlderNodes, ", "))),
 			"upgrade secgossip there now, keepers first"), err)
 	}
 	return err
@@ -141,7 +145,7 @@ func (view *theftView) showSummary(w io.Writer, e *env) {
 		return identity.Name == view.Name
 	}); i >= 0 {
 		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n",
-			view.Name, formatDate(view.KeptNodes[i].KnownSince))
+			view.Name, term.FormatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
 	case view.NewKeeper && view.DryRun:
@@ -155,8 +159,8 @@ func (view *theftView) showSummary(w io.Writer, e *env) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	keepers := namesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) {
-		return safeText(identity.Name), identity.Keeper
+	keepers := lists.NamesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) {
+		return term.SafeText(identity.Name), identity.Keeper
 	})
 	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
 		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n",
@@ -176,11 +180,11 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 			kind = "keeper"
 		}
 		rows = append(rows, []string{
-			safeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339),
-			identity.PrincipalKey[:8], safeText(identity.Reason),
+			term.SafeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339),
+			identity.PrincipalKey[:8], term.SafeText(identity.Reason),
 		})
 	}
-	writeTable(w, rows)
+	term.WriteTable(w, rows)
 	if len(all) > limit {
 		fmt.Fprintf(w, "and %d more; --json shows all\n", len(all)-limit)
 	}
@@ -190,9 +194,9 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 func (view *theftView) showInvitations(w io.Writer) {
 	var invitations []string
 	for _, identity := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
-		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(identity.Name))
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", term.SafeText(identity.Name))
 		if identity.Kind == pki.KindClient.String() {
-			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(identity.Name))
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", term.SafeText(identity.Name))
 		}
 		isTaken := identity.Kind == pki.KindClient.String() && identity.Name == "operator" ||
 			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool {

@@ -8,9 +8,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
+	xterm "golang.org/x/term"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
@@ -19,22 +23,23 @@ func newTopCmd(e *env) *cobra.Command {
 		Use:     "top",
 		Short:   "Watch members, values and events on one screen",
 		Example: "  secgossip top",
-		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
-			w := newWatcher(s)
-			if err := w.askStatus(cmd.Context()); err != nil {
-				return s.explainCallError(err)
+		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session.Session) error {
+			w := cluster.NewWatcher(s)
+			if err := w.AskStatus(cmd.Context()); err != nil {
+				return s.ExplainCallError(err)
 			}
-			in, hasKeyboard := terminalOf(e.stdin)
-			out, hasScreen := terminalOf(e.stdout)
+			in, hasKeyboard := term.TerminalOf(e.stdin)
+			out, hasScreen := term.TerminalOf(e.stdout)
 			if !hasKeyboard || !hasScreen || e.json {
-				w.askOnce(cmd.Context())
-				current := w.latestView()
+				w.AskOnce(cmd.Context())
+				current := w.Snapshot()
 				view := struct {
-					clusterView
+					cluster.Snapshot
 					Values []activity.Value `json:"values"`
-				}{current, current.listValues()}
+				}{current, current.ListValues()}
 				return e.printResult(view, func(w io.Writer) {
-					for _, line := range (page{view: current, width: pipeWidth, now: current.SeenAt}).lines() {
+					for _, line := range (console.TopPage{View: current, Width: pipeWidth,
+						Now: current.SeenAt}).Lines() {
 						fmt.Fprintln(w, line)
 					}
 				})
@@ -59,42 +64,42 @@ const (
 )
 
 // showTop redraws the screen until the user types q or ctx ends. in and out are the descriptors of stdin and stdout.
-func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
-	before, err := term.MakeRaw(in)
+func (e *env) showTop(ctx context.Context, w *cluster.Watcher, in, out int) error {
+	before, err := xterm.MakeRaw(in)
 	if err != nil {
 		return err
 	}
-	defer term.Restore(in, before)
-	screen, _ := fileOf(e.stdout)
+	defer xterm.Restore(in, before)
+	screen, _ := term.FileOf(e.stdout)
 	fmt.Fprint(screen, enterAlternateScreen)
 	defer fmt.Fprint(screen, leaveAlternateScreen)
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	go w.run(ctx)
-	go w.pollFailedRuns(ctx)
+	go w.Run(ctx)
+	go w.PollFailedRuns(ctx)
 	keys := make(chan string)
 	go readKeys(ctx, e.stdin, keys)
 	clock := time.NewTicker(time.Second) // redraw to update the ages and follow the window size
 	defer clock.Stop()
-	p := page{}
+	p := console.TopPage{}
 	for {
-		p.view, p.now = w.latestView(), time.Now()
-		if p.width, p.height, err = term.GetSize(out); err != nil {
+		p.View, p.Now = w.Snapshot(), time.Now()
+		if p.Width, p.Height, err = xterm.GetSize(out); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprint(screen,
-			cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
+			cursorHome+strings.Join(p.Lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-clock.C:
-		case <-w.changeCh:
+		case <-w.ChangeCh:
 			retry.Sleep(ctx, redrawDelay)
 		case key := <-keys:
-			if !p.handleKey(key) {
+			if !p.HandleKey(key) {
 				return nil
 			}
 		}

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -23,11 +24,11 @@ func newUICmd(e *env) *cobra.Command {
 		Use:     "ui",
 		Short:   "Show the cluster in a browser on this host",
 		Example: "  secgossip ui",
-		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
+		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session.Session) error {
 			listener, err := ui.Listen(listen)
 			switch {
 			case errors.Is(err, ui.ErrAddress):
-				return fmt.Errorf("%w: --listen %w", errUsage, err)
+				return fmt.Errorf("%w: --listen %w", session.ErrUsage, err)
 			case errors.Is(err, errno.AddrInUse):
 				return problem.New(err, "choose another port with --listen")
 			case err != nil:
@@ -35,10 +36,15 @@ func newUICmd(e *env) *cobra.Command {
 			}
 			ctx, stop := e.untilInterrupted(cmd.Context())
 			defer stop()
-			w, canFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
+			w, canFire := cluster.NewWatcher(s), s.IsGranted(rpcauth.FireEvent) // the agent still checks each event
 			page := &ui.Page{
-				View: func() ui.View { return pageOf(w.latestView(), canFire) },
-				Runs: w.readPageRuns, Do: s.performBrowserAction,
+				View: func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire) },
+				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
+					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
+				},
+				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
+					return performBrowserAction(ctx, s, action, input)
+				},
 			}
 			view := struct {
 				URL string `json:"url"`
@@ -46,10 +52,8 @@ func newUICmd(e *env) *cobra.Command {
 			if err := e.printResult(view, func(out io.Writer) { fmt.Fprintf(out, "Open %s\n", view.URL) }); err != nil {
 				return err
 			}
-			go w.run(ctx)
-			go w.keepStreaming(ctx, w.readWarnings, func(view *clusterView, problem string) {
-				view.warningLines = []string{problem}
-			})
+			go w.Run(ctx)
+			go w.FollowWarnings(ctx)
 			return page.Serve(ctx, listener)
 		}),
 	}
@@ -58,32 +62,15 @@ func newUICmd(e *env) *cobra.Command {
 }
 
 // performBrowserAction performs an action that the user requested in the browser.
-func (s *session) performBrowserAction(ctx context.Context, action string, input map[string]string) (string, error) {
-	if action != "event" || s.operator == nil {
+func performBrowserAction(
+	ctx context.Context, s *session.Session, action string, input map[string]string,
+) (string, error) {
+	if action != "event" || s.Operator == nil {
 		return "", fmt.Errorf("%q cannot be done here", action)
 	}
 	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
 	if err != nil {
-		return "", errors.New(rpc.ErrorText(explainUncertainDelivery(event, s.explainCallError(err))))
+		return "", errors.New(rpc.ErrorText(explainUncertainDelivery(event, s.ExplainCallError(err))))
 	}
 	return fmt.Sprintf("Event %s was sent.", event.ID), nil
-}
-
-// maxWarningLines is the maximum number of log lines that the page shows.
-const maxWarningLines = 200
-
-// readWarnings copies the warnings in the agent's log, which include refusals, to the view.
-func (w *watcher) readWarnings(ctx context.Context) error {
-	stream, err := w.session.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: "warn"})
-	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamLogsResponse) error {
-		var lines []string
-		for _, line := range slices.Backward(batch.GetLines()) {
-			lines = append(lines, safeText(line))
-		}
-		w.updateView(func(view *clusterView) {
-			lines = append(lines, view.warningLines...)
-			view.warningLines = lines[:min(len(lines), maxWarningLines)]
-		})
-		return nil
-	})
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -52,7 +54,7 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 	}
 	fmt.Fprintln(w, "\nMore commands:")
 	for _, group := range l.otherGroups {
-		names := convertAll(group.commands, (*cobra.Command).Name)
+		names := lists.Convert(group.commands, (*cobra.Command).Name)
 		fmt.Fprintf(w, "  %-17s %s\n", group.title, strings.Join(names, ", "))
 	}
 	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\nRun `%s COMMAND --help` for details on a command.\n",
@@ -75,7 +77,7 @@ const manPageAnnotation = "manual page"
 // missingSubcommandError returns a usage error for a command line without a subcommand. If no flag is set, it prints
 // the help instead of the error message.
 func missingSubcommandError(cmd *cobra.Command, wrong string) error {
-	err := fmt.Errorf("%w: %s", errUsage, wrong)
+	err := fmt.Errorf("%w: %s", session.ErrUsage, wrong)
 	if cmd.Flags().NFlag() > 0 {
 		return err
 	}
@@ -84,7 +86,7 @@ func missingSubcommandError(cmd *cobra.Command, wrong string) error {
 
 // visibleCommands returns the names of the subcommands that the help lists.
 func visibleCommands(cmd *cobra.Command) []string {
-	return namesWhere(cmd.Commands(), func(below *cobra.Command) (string, bool) {
+	return lists.NamesWhere(cmd.Commands(), func(below *cobra.Command) (string, bool) {
 		return below.Name(), below.IsAvailableCommand()
 	})
 }

@@ -9,6 +9,10 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
@@ -16,34 +20,34 @@ import (
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
 func (e *env) awaitValue(
-	ctx context.Context, s *session, command verdict.Command, value *secgossipv1.Value, view *valueView,
+	ctx context.Context, s *session.Session, command verdict.Command, value *secgossipv1.Value, view *valueView,
 	limit time.Duration,
 ) error {
-	output := e.newRunPrinter(s, view.Name)
-	stopOutput := output.follow(ctx, view.ID)
+	output := console.NewRunPrinter(s, view.Name, e.stderr, e.showsOutput)
+	stopOutput := output.Follow(ctx, view.ID)
 	deadline := time.Now().Add(limit)
 	hosts, err := s.WaitValue(ctx, value, limit)
 	// On the host socket, follow a replaced value, because a deploy may happen while the host boots.
-	for s.operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
+	for s.Operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
 		if value, _ = s.Get(ctx, view.Name); value == nil {
 			break
 		}
 		*view = *newValueView(value)
-		e.printText("%s is now %s.", safeText(view.Name), view.describe())
+		e.printText("%s is now %s.", term.SafeText(view.Name), view.describe())
 		hosts, err = s.WaitValue(ctx, value, time.Until(deadline))
 	}
 	stopOutput()
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced && ctx.Err() == nil {
 		return errors.Join(e.printJSON(view), problem.New(
-			fmt.Errorf("the value is set, but its progress is not known: %w", s.explainStreamEnd(err)),
+			fmt.Errorf("the value is set, but its progress is not known: %w", s.ExplainStreamEnd(err)),
 			"when the agent answers again, {} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name)))
 	}
-	output.printRuns(ctx, convertAll(hosts, func(h client.HostProgress) hostRun {
-		return hostRun{node: h.Node, id: h.ValueID, state: h.State, hasNoNotes: !h.MayHaveNotes}
+	output.PrintRuns(ctx, lists.Convert(hosts, func(h client.HostProgress) console.HostRun {
+		return console.HostRun{Node: h.Node, Id: h.ValueID, State: h.State, HasNoNotes: !h.MayHaveNotes}
 	}))
 	view.addHosts(hosts)
-	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows(command)) }); err != nil {
+	if err := e.printResult(view, func(w io.Writer) { term.WriteTable(w, view.hostRows(command)) }); err != nil {
 		return err
 	}
 	e.noteVanishedHosts(ctx, s, view.Name)
@@ -54,7 +58,7 @@ func (e *env) awaitValue(
 		}
 	}
 	without := verdict.ListHosts(states, verdict.NoHandler)
-	isExplained := s.operator != nil && // the explanation needs a query
+	isExplained := s.Operator != nil && // the explanation needs a query
 		e.explainMissingHandlers(ctx, s, view.Name, len(hosts), without)
 	switch {
 	case ctx.Err() != nil:
@@ -66,8 +70,8 @@ func (e *env) awaitValue(
 			"add the filter set:{} to a handler, and reload the agent: the handler then runs for the value", view.Name))
 	}
 	about := verdict.Subject{
-		ID: safeText(runID), Name: view.Name, Text: safeText(view.Value),
+		ID: term.SafeText(runID), Name: view.Name, Text: term.SafeText(view.Value),
 		SetAgain: problem.Here(view.setCommand("--wait")),
 	}
-	return summaryError(command.Summarize(about, states), errUnanswered)
+	return session.SummaryError(command.Summarize(about, states), session.ErrUnanswered)
 }

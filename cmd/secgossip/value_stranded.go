@@ -5,6 +5,8 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -15,8 +17,8 @@ const signAgainWait = 2 * time.Second
 
 // warnOfStrandedValues finds the values that an evicted keeper has signed, and prints commands to set them
 // again. It first gives another keeper up to the duration wait to sign these values.
-func (e *env) warnOfStrandedValues(ctx context.Context, s *session, wait time.Duration) {
-	if !s.isGranted(rpcauth.FireEvent, rpcauth.Monitor) {
+func (e *env) warnOfStrandedValues(ctx context.Context, s *session.Session, wait time.Duration) {
+	if !s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor) {
 		return
 	}
 	for deadline := time.Now().Add(wait); ; {
@@ -32,10 +34,10 @@ func (e *env) printStrandedValues(stranded []*secgossipv1.Value) {
 	for _, v := range stranded {
 		command := newValueView(v).setCommand()
 		if len(v.GetText()) == 0 {
-			command = "secgossip unset " + safeText(v.GetName())
+			command = "secgossip unset " + term.SafeText(v.GetName())
 		}
 		e.warn("new hosts refuse the latest change of {} by {}, because its keeper was evicted. If it is right, "+
-			"repeat it while a keeper is alive: {}", safeText(v.GetName()), safeText(v.GetPrincipal()),
+			"repeat it while a keeper is alive: {}", term.SafeText(v.GetName()), term.SafeText(v.GetPrincipal()),
 			problem.Here(command))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
@@ -27,7 +29,7 @@ type hostValueView struct {
 }
 
 func (v *valueView) addHosts(hosts []client.HostProgress) {
-	v.Hosts = new(convertAll(hosts, func(h client.HostProgress) hostValueView {
+	v.Hosts = new(lists.Convert(hosts, func(h client.HostProgress) hostValueView {
 		host := hostValueView{
 			Node: h.Node, Value: string(h.Text), State: h.State, Reason: h.Reason, NextRun: h.NextRun,
 			Failure: h.Failure, FailedValue: string(h.FailedText), Verdict: h.Verdict.Label, state: h.Verdict.State,
@@ -42,13 +44,13 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 // hostTable returns a table with the text that each host runs. The text is "unknown" during a run and after a
 // failure, because the handler may have applied it partly.
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
-	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
-		text := orDash(h.Value)
+	return term.TableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
+		text := term.OrDash(h.Value)
 		if h.Failure != "" || h.State == verdict.WordFailed || h.State == verdict.WordRunning || h.hasOtherRun() ||
 			h.state == verdict.TextUnknown {
 			text = "unknown"
 		}
-		return []string{safeText(h.Node), text, safeText(describe(h))}
+		return []string{term.SafeText(h.Node), text, term.SafeText(describe(h))}
 	})
 }
 

@@ -1,0 +1,204 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// Health is the health of the cluster as one agent sees it. It is the JSON output of `status`.
+type Health struct {
+	Cluster      string           `json:"cluster"`
+	Node         string           `json:"node"`
+	Members      map[string]int   `json:"members"` // number of members for each status
+	Epoch        uint64           `json:"epoch"`
+	AgeSeconds   int64            `json:"age_s"`
+	Keeper       string           `json:"keeper"`
+	SilentNodes  []string         `json:"silent"`   // members that have failed or that this agent cannot reach
+	BehindNodes  []string         `json:"behind"`   // live members that are not known to use the current epoch
+	Flapping     []string         `json:"flapping"` // members that recently failed and returned often
+	ClockOffsetS int64            `json:"clock_offset_s"`
+	Warnings     []doctor.Finding `json:"warnings"`
+	Advice       []doctor.Finding `json:"advice"`    // recommended actions while nothing is broken
+	HeldBack     []doctor.Finding `json:"held_back"` // features that wait for an upgrade of some members
+
+	VanishedNodes []string `json:"vanished,omitempty"` // temporary hosts that are no longer expected
+
+	evictedNames []string
+	crashedCount int              // failed members whose hosts are reachable
+	release      string           // version of the agent's program; empty for older agents
+	isStopping   bool             // the agent is leaving the cluster or has left
+	isKeyExposed bool             // the epoch in use is from before a trust list
+	isAlone      bool             // no other member's clock was available for comparison
+	SandboxNotes []doctor.Finding `json:"-"` // layers that some handler lacks
+}
+
+// healthAnswers holds the RPC responses from which a Health is built.
+type healthAnswers struct {
+	Info     *secgossipv1.GetInfoResponse
+	keys     *secgossipv1.ListKeysResponse
+	Members  *secgossipv1.ListMembersResponse
+	Problems []*secgossipv1.Problem
+}
+
+// ReadHealth returns the health of the cluster and the list of members that it is based on.
+func ReadHealth(ctx context.Context, s *session.Session) (Health, *secgossipv1.ListMembersResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	var a healthAnswers
+	var err error
+	if a.Info, err = s.GetInfo(ctx, new(secgossipv1.GetInfoRequest)); err != nil {
+		return Health{}, nil, err
+	}
+	if a.keys, err = s.ListKeys(ctx, new(secgossipv1.ListKeysRequest)); err != nil {
+		return Health{}, nil, err
+	}
+	if a.Members, err = s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err != nil {
+		return Health{}, nil, err
+	}
+	answer, err := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
+	if s.IsUnknownProcedure(err) {
+		answer, err = &secgossipv1.ListProblemsResponse{Problems: problemsOfOldAgent(a)}, nil
+	}
+	if err != nil {
+		return Health{}, nil, err
+	}
+	a.Problems = answer.GetProblems()
+	if s.IsClientOnly {
+		nameHostInFixes(a.Problems, a.Info.GetSections()["agent"].GetValues()["name"])
+	}
+	health := healthOf(a, time.Now())
+	completeRollbacks(ctx, s, health.Warnings)
+	return health, a.Members, nil
+}
+
+// problemsOfOldAgent derives problems from the other responses of an agent that lacks ListProblems. It adds a
+// note that the list may be incomplete.
+func problemsOfOldAgent(a healthAnswers) []*secgossipv1.Problem {
+	old := problem.OldAgent.New()
+	all := []*secgossipv1.Problem{{Code: old.Code, What: old.What, Cause: old.Cause, Next: old.Next, Severity: "advice"}}
+	add := func(what, next string, unanswered bool) {
+		all = append(all, &secgossipv1.Problem{What: what, Next: next, Severity: "critical", Unanswered: unanswered})
+	}
+	sections := a.Info.GetSections()
+	for _, what := range slices.Sorted(maps.Keys(sections["problems"].GetValues())) {
+		add(what, sections["problems"].GetValues()[what], false)
+	}
+	if files := slices.Sorted(maps.Keys(sections["disk"].GetValues())); len(files) > 0 {
+		add("files cannot be written: "+strings.Join(files, ", "), "free disk space on the host of that agent", false)
+	}
+	if a.keys.GetKeeper() == "" {
+		add("no live keeper: gossip keys are not rotated", "start the agent of a keeper", false)
+	}
+	for _, m := range a.Members.GetMembers() {
+		if m.GetStatus() == "failed" {
+			add("no answer from "+m.GetName(), "look at its agent", true)
+		}
+		if m.GetFlapping() {
+			all = append(all, &secgossipv1.Problem{What: "flapping: " + m.GetName(), Next: "look at its load and its network", Severity: "advice"})
+		}
+	}
+	return all
+}
+
+// healthOf builds a Health from the agent's responses. Only the agent decides which conditions are
+// problems.
+func healthOf(a healthAnswers, now time.Time) Health {
+	figure := func(section, name string) string { return a.Info.GetSections()[section].GetValues()[name] }
+	offset, _ := time.ParseDuration(figure("clock", "offset")) // 0 if an older agent reports no offset
+	epochs := KeysStatusOf(a.keys, now)
+	v := Health{
+		Cluster: figure("agent", "cluster"), Node: figure("agent", "name"),
+		Members: make(map[string]int),
+		Epoch:   epochs.PrimaryEpoch, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
+		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []doctor.Finding{},
+		Advice: []doctor.Finding{}, HeldBack: []doctor.Finding{},
+		release:      figure("agent", "release"),
+		isAlone:      figure("clock", "compared") == "0",
+		SandboxNotes: sandboxNotes(a.Info),
+	}
+	v.crashedCount, _ = strconv.Atoi(figure("gossip", "crashed")) // 0 for an older agent
+	v.isKeyExposed = figure("keys", "exposed") != ""
+	for _, status := range Statuses {
+		v.Members[status] = 0
+	}
+	for _, m := range a.Members.GetMembers() {
+		v.Members[m.GetStatus()]++
+		if m.GetName() == v.Node {
+			v.isStopping = m.GetStatus() == "leaving" || m.GetStatus() == "left"
+		}
+		if m.GetFlapping() {
+			v.Flapping = append(v.Flapping, m.GetName())
+		}
+		if m.GetState() == "vanished" {
+			v.VanishedNodes = append(v.VanishedNodes, m.GetName())
+		}
+		if m.GetStatus() == "evicted" {
+			v.evictedNames = append(v.evictedNames, m.GetName())
+		}
+		if m.GetStatus() == "failed" || IsLive(m.GetStatus()) && m.GetPath() == "" && m.GetName() != v.Node {
+			v.SilentNodes = append(v.SilentNodes, m.GetName())
+		}
+	}
+	for _, n := range epochs.Nodes {
+		if IsLive(n.Status) && n.State != "current" {
+			v.BehindNodes = append(v.BehindNodes, n.Node)
+		}
+	}
+	heldBack := a.Info.GetSections()["held_back"].GetValues()
+	for _, what := range slices.Sorted(maps.Keys(heldBack)) {
+		held := problem.HeldBack.New(what, problem.ParseReleasedFix(heldBack[what]))
+		v.HeldBack = append(v.HeldBack, doctor.NewFinding("", held))
+	}
+	for _, p := range a.Problems {
+		v.AddProblem(p)
+	}
+	v.Advice = append(v.Advice, keeperAdvice(a.Members.GetMembers())...)
+	return v
+}
+
+// codeOf returns the code of a problem from an agent of any release.
+func codeOf(p *secgossipv1.Problem) string {
+	return cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat()))
+}
+
+// AddProblem appends a problem from the agent to the warnings or the advice.
+func (h *Health) AddProblem(p *secgossipv1.Problem) {
+	w := doctor.Finding{
+		Code:        codeOf(p),
+		Description: p.GetWhat(), NextStep: p.GetNext(), Fix: problem.ParseAgentFix(p.GetNext(), p.GetCommands()),
+		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), Kind: p.GetKind(), IsUnanswered: p.GetUnanswered(),
+	}
+	if w.Cause == "" && len(w.Nodes) > 0 {
+		w.Cause = "the problem is on another host; run `secgossip doctor` there for details"
+	}
+	if p.GetSince() != nil {
+		w.StartTime = p.GetSince().AsTime()
+	}
+	if p.GetSeverity() == "advice" {
+		h.Advice = append(h.Advice, w)
+	} else {
+		h.Warnings = append(h.Warnings, w)
+	}
+}
+
+// mayBeCutOff reports whether the failed members may be running without this host. They may then use a newer epoch.
+//
+// The result is true if the host reaches no member, or if it reaches no keeper and at most half of the
+// members. It is false if the only failed member is known to have crashed.
+func (h Health) mayBeCutOff() bool {
+	live, failed := h.Members["alive"]+h.Members["suspect"]+h.Members["leaving"], h.Members["failed"]
+	if failed == 0 || failed == 1 && h.crashedCount == 1 {
+		return false
+	}
+	return failed >= live && (live == 1 || h.Keeper == "")
+}

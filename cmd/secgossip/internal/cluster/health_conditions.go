@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// ErrUnhealthy is returned if the cluster has a problem that an operator must fix.
+var ErrUnhealthy = errors.New("the cluster needs attention")
+
+// WaitPollInterval is the polling interval of --wait.
+const WaitPollInterval = 200 * time.Millisecond
+
+// ConditionFor returns the condition for a value of --wait. The condition for an empty value is always true.
+// release is the version of this program.
+func ConditionFor(word, release string) (func(Health) bool, error) {
+	switch word {
+	case "":
+		return func(Health) bool { return true }, nil
+	case "converged":
+		return Health.isConverged, nil
+	case "upgraded":
+		return func(v Health) bool { return v.IsUpgraded(release) && v.isConverged() }, nil
+	case "rotated":
+		var first uint64
+		return func(v Health) bool {
+			if first == 0 {
+				first = v.Epoch
+			}
+			return v.Epoch > first
+		}, nil
+	}
+	if name, ok := strings.CutPrefix(word, "evicted="); ok && name != "" {
+		return func(v Health) bool {
+			return slices.Contains(v.evictedNames, name) && len(v.BehindNodes) == 0 && !v.mayBeCutOff()
+		}, nil
+	}
+	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME; after an upgrade, use upgraded",
+		session.ErrUsage, word)
+}
+
+// isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with
+// them. After a theft, that epoch must be newer than the trust list.
+func (h Health) isConverged() bool {
+	return !h.isStopping && !h.mayBeCutOff() && !h.isKeyExposed &&
+		h.Epoch > 0 && len(h.BehindNodes) == 0 && len(h.SilentNodes) == h.Members["failed"]
+}
+
+// IsUpgraded reports whether the agent has that version and is not about to end.
+func (h Health) IsUpgraded(release string) bool { return h.release == release && !h.isStopping }
+
+// WaitUntil polls the agent until reached returns true or until the time end. It returns the last view.
+func WaitUntil(ctx context.Context, s *session.Session, end time.Time, reached func(Health) bool) (Health, error) {
+	for {
+		view, _, err := ReadHealth(ctx, s)
+		if err != nil || reached(view) || time.Now().Add(WaitPollInterval).After(end) {
+			return view, err
+		}
+		if !retry.Sleep(ctx, WaitPollInterval) {
+			return view, ctx.Err()
+		}
+	}
+}
+
+// AsError returns the error for the exit code, or nil if the cluster is healthy. A problem that needs an
+// operator takes precedence over unreachable nodes.
+func (h Health) AsError() error {
+	if len(h.Warnings) == 0 {
+		return nil
+	}
+	worst, kind := h.Warnings[0], session.ErrNotReached
+	if i := slices.IndexFunc(h.Warnings, func(w doctor.Finding) bool { return !w.IsUnanswered }); i >= 0 {
+		worst, kind = h.Warnings[i], ErrUnhealthy
+	}
+	return problem.New(fmt.Errorf("%w: %s", kind, worst.Description), "{}", worst.Fix)
+}
+
+// TimeoutError explains why the condition of ConditionFor was not met within timeout.
+func (h Health) TimeoutError(wait, release string, timeout time.Duration) error {
+	err := fmt.Errorf("not %s within %s", wait, timeout)
+	switch {
+	case h.isStopping:
+		return problem.New(fmt.Errorf("%w: the agent is stopping", err),
+			"running handlers delay a stop by up to a minute; use --timeout to wait longer")
+	case wait == "upgraded" && !h.IsUpgraded(release):
+		return problem.New(fmt.Errorf("%w: the agent runs another version than %s", err, release),
+			"restart the agent: {}", problem.Here("systemctl restart secgossip"))
+	case wait != "rotated" && h.mayBeCutOff():
+		silent := strings.Join(h.SilentNodes, ", ")
+		return problem.New(fmt.Errorf("%w: %w: this host may be cut off from %s", session.ErrNotReached, err, silent),
+			"{} tests the network of this host; if those hosts are gone for good, remove each with {}",
+			problem.Here("secgossip doctor"), problem.Here("secgossip force-leave NAME"))
+	case (wait == "converged" || wait == "upgraded") && h.isKeyExposed:
+		return problem.New(fmt.Errorf("%w: the gossip key in use is from before the trust list", err),
+			"run {} on a keeper that is not too old for trust lists", problem.Here("secgossip keys rotate"))
+	case wait == "converged" || wait == "upgraded":
+		err = fmt.Errorf("%w: not converged within %s: %s",
+			session.ErrNotReached, timeout, strings.Join(slices.Concat(h.SilentNodes, h.BehindNodes), ", "))
+	}
+	return problem.New(err, "{} shows each node; use --timeout to wait longer", problem.Here("secgossip keys status"))
+}
+
+// ClockText describes the offset between the agent's clock and the clocks of the other members.
+func (h Health) ClockText() string {
+	if h.isAlone {
+		return "not compared: no other member is alive"
+	}
+	return fmt.Sprintf("%d s from the cluster's", h.ClockOffsetS)
+}
+
+// SummaryText returns a one-line summary for a cluster without warnings. It returns "" if the cluster has warnings,
+// or has advice and no suspected member.
+func (h Health) SummaryText() string {
+	suspects := h.Members["suspect"]
+	switch {
+	case len(h.Warnings) > 0:
+		return ""
+	case suspects > 0:
+		return fmt.Sprintf("No answer yet from %d of the members: look again in some seconds.", suspects)
+	case len(h.Advice) > 0:
+		return ""
+	}
+	return "All is well."
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// This file holds the findings that the command line adds to the problems of an agent, or changes.
+
+// minHostsForSecondKeeper is the smallest cluster that gets the advice to add a keeper. In a smaller cluster, a second
+// keeper would put an issuing key on every host.
+const minHostsForSecondKeeper = 3
+
+// keeperAdvice advises a second keeper if the members have exactly one keeper. A failed host counts, because
+// it may return.
+func keeperAdvice(members []*secgossipv1.Member) []doctor.Finding {
+	var keepers []string
+	hosts := 0
+	for _, m := range members {
+		if m.GetStatus() == "left" || m.GetStatus() == "evicted" {
+			continue
+		}
+		hosts++
+		if m.GetKeeper() {
+			keepers = append(keepers, m.GetName())
+		}
+	}
+	if hosts < minHostsForSecondKeeper || len(keepers) != 1 {
+		return nil
+	}
+	p := problem.OneKeeper.New(keepers[0])
+	advice := doctor.NewFinding("", p)
+	advice.Severity, advice.Kind = string(p.Severity), string(p.Kind)
+	return []doctor.Finding{advice}
+}
+
+// sandboxNotes returns a note for each sandbox layer that some handler lacks.
+func sandboxNotes(info *secgossipv1.GetInfoResponse) (notes []doctor.Finding) {
+	missing := info.GetMissingLayers()
+	if entries := info.GetSections()["sandbox"].GetValues(); len(missing) == 0 { // fallback for an older agent
+		for _, key := range slices.Sorted(maps.Keys(entries)) {
+			if cause, fix, ok := problem.ParseOlderLayer(entries[key]); ok {
+				_, name, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"
+				missing = append(missing, &secgossipv1.Layer{Name: name, Cause: cause, Fix: fix})
+			}
+		}
+	}
+	isNoted := make(map[string]bool)
+	for _, layer := range missing {
+		if !isNoted[layer.GetName()] {
+			isNoted[layer.GetName()] = true
+			note := problem.SandboxReduced.New(layer.GetName(), layer.GetCause())
+			if layer.GetFix() != "" {
+				problem.SetFix(&note, problem.ParseReleasedFix(layer.GetFix()))
+			}
+			notes = append(notes, doctor.NewFinding(doctor.Handlers, note))
+		}
+	}
+	return notes
+}
+
+// nameHostInFixes adapts the problems from the agent of node for a client on another host, such as a laptop. If a fix
+// works only on the agent's host, the fix names that host, and its commands do not get the client's flags.
+func nameHostInFixes(problems []*secgossipv1.Problem, node string) {
+	for _, p := range problems {
+		if len(p.GetNodes()) == 0 && isFixedOnHost(p) {
+			p.Next, p.Commands = "on "+node+": "+p.GetNext(), nil
+		}
+	}
+}
+
+// isFixedOnHost reports whether the fix of p needs the host of the agent that has reported p.
+func isFixedOnHost(p *secgossipv1.Problem) bool {
+	for command, label := range p.GetCommands() {
+		// Commands has only the first word of `keys rotate` and `keys status`.
+		if label == "" && command != "keys" && !slices.Contains(session.ClusterCommands, command) {
+			return true
+		}
+	}
+	return codeOf(p) == problem.RootOnHost.Code // the fix for a backup has no command
+}
+
+// completeRollbacks puts the stored texts into the rollback commands of warnings, if the client may read them. Hosts
+// send a placeholder, because clients without that right also see their warnings.
+func completeRollbacks(ctx context.Context, s *session.Session, warnings []doctor.Finding) {
+	isFailedRun := func(w doctor.Finding) bool {
+		return w.Code == problem.HandlerFailed.Code || w.Code == problem.ValueFailed.Code
+	}
+	if !slices.ContainsFunc(warnings, isFailedRun) ||
+		s.Operator != nil && !s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor) {
+		return
+	}
+	listed, _ := s.ListValues(ctx, new(secgossipv1.ListValuesRequest)) // after an error, the placeholders stay
+	var pairs []string
+	for _, v := range listed.GetValues() {
+		if name := term.SafeText(v.GetName()); !v.GetRevoked() {
+			pairs = append(pairs, problem.RollbackCommand(name),
+				term.CommandWithText(string(v.GetText()), "set", "--wait", name))
+		}
+	}
+	complete := strings.NewReplacer(pairs...).Replace
+	for i, w := range warnings {
+		warnings[i].NextStep, warnings[i].Fix = complete(w.NextStep), w.Fix.Map(complete)
+	}
+}
+
+// ListDegradedHandlerProblems returns the problems of handlers that cannot run. Each problem names its hosts. The list
+// is empty if a call fails, because the wait itself reports a lost agent.
+func ListDegradedHandlerProblems(ctx context.Context, s *session.Session) (blocked []*secgossipv1.Problem) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	answer, _ := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
+	for _, p := range answer.GetProblems() {
+		if codeOf(p) != problem.HandlerCannotRun.Code {
+			continue
+		}
+		if len(p.GetNodes()) == 0 { // the problem is on the agent's own host
+			info, _ := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
+			name := info.GetSections()["agent"].GetValues()["name"]
+			p.Nodes, p.What = []string{name}, name+": "+p.GetWhat()
+		}
+		blocked = append(blocked, p)
+	}
+	return blocked
+}

@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+func TestMissingLayersAreNamedOnce(t *testing.T) {
+	const text = "enforced: false (no cgroup; fix: Delegate=pids)"
+	entries := map[string]string{"0 files": "enforced: true (Landlock)", "0 processes": text, "1 processes": text}
+	layer := &secgossipv1.Layer{Name: "processes", Cause: "no cgroup", Fix: "Delegate=pids"}
+	for agent, info := range map[string]*secgossipv1.GetInfoResponse{
+		"older":   {Sections: map[string]*secgossipv1.InfoSection{"sandbox": {Values: entries}}},
+		"current": {MissingLayers: []*secgossipv1.Layer{layer, layer}},
+	} {
+		notes := sandboxNotes(info)
+		if len(notes) != 1 || notes[0].Cause != "no cgroup" || notes[0].NextStep != "Delegate=pids" {
+			t.Errorf("%s agent: got %+v, want one note with cause and fix", agent, notes)
+		}
+	}
+}
+
+func TestFixesForTheHostOfTheAgentNameItOnALaptop(t *testing.T) {
+	laptopFlags := func(string) string { return "--home bob " }
+	for _, test := range []struct {
+		code, next, want string
+		nodes            []string
+	}{
+		{next: "`secgossip pki move-root f`", want: "on web-1: `secgossip pki move-root f`"},
+		{code: problem.RootBackupOnHost.Code, next: "delete both", want: "on web-1: delete both"},
+		{next: "`secgossip members`", want: "`secgossip --home bob members`"},
+		{next: "`secgossip keys rotate`", want: "`secgossip --home bob keys rotate`"},
+		{next: "`keeper: secgossip pki issue`", want: "`secgossip pki issue`"},
+		{code: problem.RootOnHost.Code, nodes: []string{"web-2"}, next: "on web-2: move it", want: "on web-2: move it"},
+	} {
+		p := &secgossipv1.Problem{Code: test.code, Nodes: test.nodes}
+		p.Next = problem.ParseReleasedFix(test.next).String()
+		p.Commands = problem.HostsOf(problem.Problem{Next: test.next})
+		nameHostInFixes([]*secgossipv1.Problem{p}, "web-1")
+		var view Health
+		view.AddProblem(p)
+		if got := view.Warnings[0].Fix.Format(laptopFlags); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.next, got, test.want)
+		}
+	}
+}
+
+func TestStatusAdvisesASecondKeeperWithoutFailing(t *testing.T) {
+	// Each word is the status of a member. A star marks a keeper.
+	for members, want := range map[string]bool{
+		"alive* alive alive":          true,
+		"alive* alive failed":         true,
+		"alive* evicted* alive alive": true,
+		"alive* left* alive alive":    true,
+		"alive* alive":                false,
+		"alive* alive left evicted":   false,
+		"alive* alive* alive":         false,
+		"alive* failed* alive":        false,
+		"alive alive alive":           false,
+	} {
+		answers := healthyAnswers(time.Now())
+		answers.Members.Members = nil
+		for word := range strings.FieldsSeq(members) {
+			status, isKeeper := strings.CutSuffix(word, "*")
+			member := &secgossipv1.Member{Name: "host", Status: status, Keeper: isKeeper}
+			answers.Members.Members = append(answers.Members.Members, member)
+		}
+		view := healthOf(answers, time.Now())
+		got := len(view.Advice) == 1 && view.Advice[0].Code == problem.OneKeeper.Code
+		if err := view.AsError(); got != want || err != nil {
+			t.Errorf("%s: got %v and the error %v, want no error and advice: %t", members, view.Advice, err, want)
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+// PastRun is one entry of one host in the JSON output of `get --history`.
+type PastRun struct {
+	Node   string    `json:"node"`
+	ID     string    `json:"id"`
+	Kind   string    `json:"kind"` // the command: set or event
+	Value  string    `json:"value"`
+	Client string    `json:"client"`
+	Begin  time.Time `json:"begin"`
+	End    time.Time `json:"end,omitzero"`
+	State  string    `json:"state"`
+	Reason string    `json:"reason,omitempty"`
+	Runs   uint32    `json:"runs"`
+
+	ltime uint64 // zero unless the host reports the Lamport time of the event
+}
+
+// History is the JSON output of `get --history`.
+type History struct {
+	Name         string    `json:"name"`
+	Runs         []PastRun `json:"history"` // oldest first
+	MissingNodes []string  `json:"missing"` // hosts that have not answered
+	OlderNodes   []string  `json:"too_old"` // hosts that keep no history
+}
+
+func (h *History) addHost(node string, progress *secgossipv1.ValueProgress) {
+	if progress.GetRollout() == nil && !verdict.LacksValueHandler(progress) {
+		h.OlderNodes = append(h.OlderNodes, node)
+	}
+	for _, run := range progress.GetHistory() {
+		view := PastRun{
+			Node: node, ID: run.GetId(), Kind: "set", Value: string(run.GetText()), Client: run.GetPrincipal(),
+			Begin: run.GetBegin().AsTime(), Runs: run.GetCount(),
+			End: TimeOf(run.GetEnd()), State: verdict.OfPastRun(run).State.Word(), Reason: run.GetFailure(),
+			ltime: run.GetLtime(),
+		}
+		if run.GetEvent() {
+			view.Kind = "event"
+		}
+		h.Runs = append(h.Runs, view)
+	}
+}
+
+// askHistory passes the progress and the past runs of each host for a name to take, and returns the silent hosts. On
+// the host socket, it asks only this host.
+func askHistory(ctx context.Context, s *session.Session, name string, take func(string, *secgossipv1.ValueProgress)) (
+	silent []string, err error,
+) {
+	listed, err := s.ListValues(ctx, &secgossipv1.ListValuesRequest{Name: name}) // also checks the grant
+	if err != nil {
+		return nil, err
+	}
+	if s.Operator == nil {
+		take(listed.GetNode(), listed.GetProgress())
+		return nil, nil
+	}
+	asked, err := question.Ask(ctx, s.SendQuestion, question.Value{Name: name, Detail: question.History})
+	for node, answer := range asked.ByHost {
+		take(node, answer)
+	}
+	return asked.Silent, err
+}
+
+// ReadHistory returns the past runs for a name on all hosts.
+func ReadHistory(ctx context.Context, s *session.Session, name string) (History, error) {
+	history := History{Name: name, Runs: []PastRun{}, MissingNodes: []string{}, OlderNodes: []string{}}
+	silent, err := askHistory(ctx, s, name, history.addHost)
+	history.MissingNodes = append(history.MissingNodes, silent...)
+	slices.Sort(history.OlderNodes)
+	slices.SortStableFunc(history.Runs, func(a, b PastRun) int {
+		return cmp.Or(a.Begin.Compare(b.Begin), cmp.Compare(a.Node, b.Node))
+	})
+	return history, err
+}
+
+// FindRollouts returns the id of the first step for the id of each step, if a rollout has several steps.
+func FindRollouts(runs []PastRun) map[string]string {
+	var events []activity.Change
+	for _, run := range runs {
+		if run.Kind == "event" {
+			events = append(events, activity.Change{
+				ID: run.ID, Kind: activity.KindValue, Text: run.Value, Client: run.Client, Time: run.Begin,
+				LTime: run.ltime,
+				Runs:  []activity.Run{{Node: run.Node, ID: run.ID, Begin: run.Begin, End: run.End}},
+			})
+		}
+	}
+	firstSteps := make(map[string]string)
+	for _, change := range activity.Join(events) {
+		for _, run := range change.Runs {
+			if run.ID != change.ID {
+				firstSteps[run.ID], firstSteps[change.ID] = change.ID, change.ID
+			}
+		}
+	}
+	return firstSteps
+}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+)
+
+// KeysStatus is the JSON output of `keys status`.
+type KeysStatus struct {
+	PrimaryEpoch uint64      `json:"primary"`
+	Fingerprint  string      `json:"fingerprint"`
+	AgeSeconds   int64       `json:"age_s"`
+	RotateEveryS uint64      `json:"rotate_every_s"`
+	Keeper       string      `json:"keeper"`
+	Nodes        []NodeEpoch `json:"nodes"`
+}
+
+// NodeEpoch holds the epoch that one node uses.
+type NodeEpoch struct {
+	Node   string `json:"node"`
+	Status string `json:"status"`
+	Epoch  uint64 `json:"epoch"`
+	State  string `json:"state"`
+}
+
+// KeysStatusOf converts the answer to ListKeys.
+func KeysStatusOf(answer *secgossipv1.ListKeysResponse, now time.Time) KeysStatus {
+	v := KeysStatus{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []NodeEpoch{}}
+	for _, k := range answer.GetEpochs() {
+		if k.GetPrimary() {
+			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
+			v.AgeSeconds = int64(now.Sub(k.GetCreated().AsTime()).Seconds())
+		}
+	}
+	for _, n := range answer.GetNodes() {
+		state := "current"
+		switch {
+		case n.GetEpoch() == 0:
+			state = "not heard yet"
+		case n.GetEpoch() < v.PrimaryEpoch:
+			state = "behind"
+		case n.GetEpoch() > v.PrimaryEpoch:
+			state = "ahead"
+		}
+		v.Nodes = append(v.Nodes, NodeEpoch{n.GetNode(), n.GetStatus(), n.GetEpoch(), state})
+	}
+	return v
+}

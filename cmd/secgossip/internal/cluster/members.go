@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// Member is one member in the JSON output of `members`.
+type Member struct {
+	Name         string            `json:"name"`
+	Addr         string            `json:"addr"`
+	Port         uint32            `json:"port"`
+	Status       string            `json:"status"`
+	State        string            `json:"state,omitempty"` // refinement of Status, such as "away"
+	ChangedAt    string            `json:"since,omitempty"` // time of the last change of State
+	Tags         map[string]string `json:"tags"`
+	Epoch        uint64            `json:"epoch"`
+	PrincipalKey string            `json:"principal_key"`
+	Path         string            `json:"path,omitempty"`
+	Protocol     string            `json:"protocol,omitempty"`
+	Release      string            `json:"release,omitempty"`
+}
+
+// MembersOf converts members of the API.
+func MembersOf(members []*secgossipv1.Member) []Member {
+	return lists.Convert(members, MemberOf)
+}
+
+// Address returns the address of the member with its port.
+func (m Member) Address() string {
+	return net.JoinHostPort(term.SafeText(m.Addr), strconv.Itoa(int(m.Port)))
+}
+
+// IsGone reports whether a member has left or was evicted.
+func (m Member) IsGone() bool { return m.Status == "left" || m.Status == "evicted" }
+
+// IsExpected reports whether a member still belongs to the cluster, even if it has failed or is restarting.
+func (m Member) IsExpected() bool { return !m.IsGone() || m.Status == "left" && m.State == "away" }
+
+// MemberOf converts a member of the API.
+func MemberOf(m *secgossipv1.Member) Member {
+	return Member{
+		Name: m.GetName(), Addr: m.GetAddr(), Port: m.GetPort(), Status: m.GetStatus(),
+		Tags: OrEmpty(m.GetTags()), Epoch: m.GetEpoch(), PrincipalKey: m.GetPrincipalKey(),
+		Path: m.GetPath(), Protocol: m.GetProtocol(), Release: m.GetRelease(),
+		State: m.GetState(), ChangedAt: sinceText(m),
+	}
+}
+
+// sinceText returns the time of a member's last state change, or "" if the agent does not report it.
+func sinceText(m *secgossipv1.Member) string {
+	if m.GetSince() == nil {
+		return ""
+	}
+	return m.GetSince().AsTime().UTC().Format(time.RFC3339)
+}
+
+// StatusText returns a member's status, plus its state if that adds information: "left (expected back)".
+func StatusText(v Member) string {
+	switch v.State {
+	case "away":
+		if v.Status == "failed" {
+			return term.SafeText(v.Status) + " (did not come back from a restart)"
+		}
+		return term.SafeText(v.Status) + " (expected back)"
+	case "vanished":
+		return term.SafeText(v.Status) + " (vanished)"
+	case "unseen":
+		return term.SafeText(v.Status) + " (not seen since this agent started)"
+	}
+	return term.SafeText(v.Status)
+}
+
+// Statuses lists every possible status of a member.
+var Statuses = []string{"alive", "suspect", "failed", "leaving", "left", "evicted"}
+
+// IsLive reports whether a member with this status still takes part in gossip.
+func IsLive(status string) bool {
+	return status == "alive" || status == "suspect" || status == "leaving"
+}
+
+// OrEmpty returns tags, or an empty map for nil, so that JSON shows {}.
+func OrEmpty(tags map[string]string) map[string]string {
+	if tags == nil {
+		return map[string]string{}
+	}
+	return tags
+}
+
+// CheckMemberVersions calls checkVersions for the current members. If the client may not list members, it
+// returns nil, and only members that support the query will reply.
+func CheckMemberVersions(ctx context.Context, s *session.Session, minor int) error {
+	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListMembers, new(secgossipv1.ListMembersRequest))
+	if session.ExitCode(err) == session.ExitForbidden {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return checkVersions(minor, MembersOf(answer.GetMembers()))
+}
+
+// checkVersions returns an error if a member's protocol is older than the given minor version. Such a member
+// would not forward the built-in query.
+func checkVersions(minor int, members []Member) error {
+	if older := MembersOlderThan(minor, members); len(older) > 0 {
+		return problem.OldAgent.Wrap(errors.New("some hosts have an older version, which does not support this query"),
+			"upgrade secgossip on {}", strings.Join(older, ", "))
+	}
+	return nil
+}
+
+// MembersOlderThan returns the members whose protocol version is unknown or older than the given minor version. It
+// skips members that have left or were evicted.
+func MembersOlderThan(minor int, members []Member) []string {
+	return lists.NamesWhere(members, func(m Member) (string, bool) {
+		_, text, _ := strings.Cut(m.Protocol, ".")
+		version, err := strconv.Atoi(text)
+		return term.SafeText(m.Name), !m.IsGone() && (err != nil || version < minor)
+	})
+}

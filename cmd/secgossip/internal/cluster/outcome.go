@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+// HostOutcome counts the handler runs of one host for an event.
+type HostOutcome struct {
+	Node         string `json:"node"`
+	WaitingCount uint32 `json:"waiting"`
+	Runs         uint32 `json:"runs"`
+	Failures     uint32 `json:"failures"`
+	DroppedCount uint32 `json:"dropped"` // handlers that will never run, because their queues were full
+	RemovedCount uint32 `json:"removed"` // handlers that will never run, because a reload removed them
+	MissedCount  uint32 `json:"missed"`  // 1 if the event expired first, or a restart interrupted its handlers
+
+	Verdict string `json:"verdict"` // see verdict.Host.Label
+}
+
+func newHostOutcome(node string, o outcome.Outcome) HostOutcome {
+	return HostOutcome{
+		node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount,
+		verdict.OfEvent(o).Label,
+	}
+}
+
+func (h HostOutcome) judge() verdict.Host {
+	return verdict.OfEvent(outcome.Outcome{
+		WaitingCount: h.WaitingCount, Runs: h.Runs, Failures: h.Failures,
+		DroppedCount: h.DroppedCount, RemovedCount: h.RemovedCount, MissedCount: h.MissedCount,
+	})
+}
+
+// Outcome is the result of an event on all hosts, and the JSON output of `handlers outcome`.
+type Outcome struct {
+	Hosts        []HostOutcome `json:"hosts"`
+	MissingNodes []string      `json:"missing"`
+
+	States map[string]verdict.State `json:"-"` // of all these hosts
+}
+
+// update replaces the answers. A failure stays if its host has gone down or has left since.
+func (o *Outcome) update(hosts []HostOutcome, silent []string) {
+	states := make(map[string]verdict.State)
+	for _, node := range silent {
+		states[node] = verdict.NoAnswer
+	}
+	for node, before := range o.States {
+		if before != verdict.NoAnswer && verdict.Outcome.Exit(before) == verdict.Incomplete {
+			states[node] = cmp.Or(states[node], verdict.Gone)
+		} else if verdict.Outcome.Exit(before) == verdict.Failure {
+			states[node] = before
+		}
+	}
+	missing := maps.Clone(states)
+	for _, h := range hosts {
+		delete(missing, h.Node)
+		if states[h.Node] = h.judge().State; states[h.Node] == verdict.Running && o.States[h.Node] == verdict.Blocked {
+			states[h.Node] = verdict.Blocked
+		}
+	}
+	o.Hosts, o.States, o.MissingNodes = hosts, states, append([]string{}, slices.Sorted(maps.Keys(missing))...)
+}
+
+// ParseEventID decodes the id of an event. The error is a usage error.
+func ParseEventID(text string) (id outcome.ID, err error) {
+	raw, err := hex.DecodeString(strings.TrimSpace(text))
+	if err != nil || len(raw) != len(id) {
+		return id, fmt.Errorf("%w: event id %.40q: want 32 hexadecimal digits, as event and stream show them",
+			session.ErrUsage, text)
+	}
+	return outcome.ID(raw), nil
+}
+
+// AwaitOutcome asks all hosts for the outcome of an event. If wait is true, it waits until all results are known or
+// the timeout has passed. With an error, it returns the latest answers.
+func AwaitOutcome(ctx context.Context, s *session.Session, id outcome.ID, wait bool) (view Outcome, err error) {
+	if err := CheckMemberVersions(ctx, s, outcome.MinVersion); err != nil {
+		return view, err
+	}
+	isSettled := make(map[string]bool)
+	isRunning := func(h HostOutcome) bool { return view.States[h.Node].IsPending() && !isSettled[h.Node] }
+	for deadline := time.Now().Add(s.Timeout); ; {
+		all, silent, err := queryOutcomes(ctx, s, []outcome.ID{id})
+		if err != nil {
+			return view, err
+		}
+		view.update(all[0], silent)
+		switch left := time.Until(deadline); {
+		case wait && left > 0 && slices.ContainsFunc(view.Hosts, isRunning):
+			options := client.WaitOptions{Limit: left, Reconnect: true, OnVerdict: func(node string, v client.Verdict) {
+				if !v.State.IsPending() {
+					view.States[node], isSettled[node] = v.State, v.State != verdict.NoHandler
+				}
+			}}
+			if _, err := s.WaitWith(ctx, client.Event{ID: hex.EncodeToString(id[:])}, options); err != nil {
+				return view, err
+			}
+		case wait && left > 0 && len(silent) > 0:
+			retry.Sleep(ctx, min(left, missingHostPause))
+		default:
+			return view, nil
+		}
+	}
+}
+
+// queryOutcomes returns, for each event, the outcomes of all hosts sorted by name. It also returns the hosts that
+// did not answer. All members must support the query; see checkVersions.
+func queryOutcomes(
+	ctx context.Context, s *session.Session, ids []outcome.ID,
+) (all [][]HostOutcome, missing []string, err error) {
+	all = make([][]HostOutcome, len(ids))
+	asked, err := question.Ask(ctx, s.SendQuestion, question.Outcome{IDs: ids})
+	for _, node := range slices.Sorted(maps.Keys(asked.ByHost)) {
+		for i, counts := range asked.ByHost[node] {
+			all[i] = append(all[i], newHostOutcome(node, counts))
+		}
+	}
+	return all, asked.Silent, err
+}
+
+// missingHostPause is the pause between two queries if only silent hosts remain.
+const missingHostPause = time.Second

@@ -1,0 +1,38 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+func TestOutcomesDetermineTheExitCode(t *testing.T) {
+	for _, test := range []struct {
+		what    string
+		host    HostOutcome
+		missing []string
+		code    int
+		text    string
+	}{
+		{"all have run", HostOutcome{Runs: 2}, nil, session.ExitDone, ""},
+		{"one runs", HostOutcome{Runs: 1, WaitingCount: 1}, nil, session.ExitSilent, "not reached: a"},
+		{"a host is silent", HostOutcome{Runs: 1}, []string{"b"}, session.ExitSilent, "not reached: b"},
+		{"one failed", HostOutcome{Runs: 2, Failures: 1, WaitingCount: 1}, []string{"b"}, session.ExitFailed, "handlers failed on a"},
+		{"a queue was full", HostOutcome{Runs: 1, DroppedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: too many events waited"},
+		{"one was removed", HostOutcome{RemovedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: a reload has removed them"},
+	} {
+		test.host.Node = "a"
+		var view Outcome
+		view.update([]HostOutcome{test.host, {Node: "c", Runs: 1}}, test.missing)
+		err := session.SummaryError(verdict.Outcome.Summarize(verdict.Subject{}, view.States), session.ErrNotReached)
+		code, text := session.ExitDone, ""
+		if err != nil {
+			code, text = session.ExitCode(err), err.Error()
+		}
+		if code != test.code || !strings.Contains(text, test.text) {
+			t.Errorf("%s: got %d, %q, want %d, %q", test.what, code, text, test.code, test.text)
+		}
+	}
+}

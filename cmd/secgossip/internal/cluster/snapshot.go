@@ -1,0 +1,116 @@
+// Package cluster reads the state of the cluster through a session, and prints nothing.
+//
+// [ReadHealth], [ReadHistory] and [AwaitOutcome] ask once. A [Watcher] keeps a [Snapshot] up to date for top and ui.
+// The types with JSON tags are the output of commands.
+package cluster
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/serf/coordinate"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+)
+
+// Snapshot is the state of the cluster as one agent sees it.
+type Snapshot struct {
+	// time of the agent's last answer; zero before the first answer
+	SeenAt              time.Time       `json:"seen"`
+	Problem             string          `json:"problem"` // error of the last call to the agent; empty after a success
+	Health              Health          `json:"health"`
+	Members             []WatchedMember `json:"members"`
+	Events              []Event         `json:"events"` // recent events, newest first
+	MissingEventsReason string          `json:"missed"` // reason why events are missing; empty if Events is complete
+
+	Outcomes map[string][]HostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
+
+	FailedRuns   []failingRun             `json:"-"` // newest first
+	Values       []watchedValue           `json:"-"`
+	HasValues    bool                     `json:"-"` // the hosts were asked for their values
+	ValuesNote   string                   `json:"-"` // reason why values is incomplete
+	Authorities  []*secgossipv1.Authority `json:"-"`
+	WarningLines []string                 `json:"-"` // warnings and refusals from the agent's log, newest first
+}
+
+func (s Snapshot) memberViews() []Member {
+	return lists.Convert(s.Members, func(m WatchedMember) Member { return m.Member })
+}
+
+// ListValues returns the values that are stored or have runs. Values that some host has not completed come first.
+func (s Snapshot) ListValues() []activity.Value {
+	finished, unfinished := []activity.Value{}, []activity.Value{}
+	for _, v := range s.Values {
+		if v.CountFinishedHosts() < len(v.Hosts) {
+			unfinished = append(unfinished, v.Value)
+		} else if v.Text != "" || len(v.Hosts) > 0 {
+			finished = append(finished, v.Value)
+		}
+	}
+	return append(unfinished, finished...)
+}
+
+// WatchedMember is a member with the additional details that top and ui display.
+type WatchedMember struct {
+	Member
+	Presence   string    `json:"presence"` // status in words, and since when the member is absent
+	IsFlapping bool      `json:"flapping"`
+	Keeper     bool      `json:"keeper"`
+	RTT        *float64  `json:"rtt_s"` // estimated round-trip time from the agent; null if unknown
+	ExpiresAt  time.Time `json:"until"` // expiry of the member's certificate
+	IsOverdue  bool      `json:"overdue"`
+
+	Coordinate *coordinate.Coordinate `json:"-"`
+}
+
+// statusOrder is the sort key for each member status. Members that need attention come first.
+var statusOrder = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
+
+func buildWatchedMembers(members []*secgossipv1.Member, self string) []WatchedMember {
+	out := make([]WatchedMember, len(members))
+	var here *coordinate.Coordinate
+	for i, m := range members {
+		out[i] = WatchedMember{
+			Member: MemberOf(m), IsFlapping: m.GetFlapping(), Keeper: m.GetKeeper(),
+			ExpiresAt: m.GetCertificate().GetUntil().AsTime(), IsOverdue: m.GetCertificate().GetOverdue(),
+			Coordinate: coordinateOf(m.GetCoordinate()),
+		}
+		if m.GetName() == self {
+			here = out[i].Coordinate
+		}
+	}
+	for i, m := range out {
+		out[i].Presence = presenceText(m)
+		if m.Name != self && IsLive(m.Status) && here != nil && m.Coordinate != nil {
+			out[i].RTT = new(here.DistanceTo(m.Coordinate).Seconds())
+		}
+	}
+	slices.SortStableFunc(out, func(a, b WatchedMember) int {
+		return cmp.Compare(statusOrder[a.Status], statusOrder[b.Status])
+	})
+	return out
+}
+
+// presenceText describes the status of a member, and since when the member is absent.
+func presenceText(m WatchedMember) string {
+	text := StatusText(m.Member)
+	if since, err := time.Parse(time.RFC3339, m.ChangedAt); err == nil && !IsLive(m.Status) {
+		text += " since " + term.FormatDate(since)
+	}
+	if m.IsFlapping {
+		text += ", flapping"
+	}
+	return text
+}
+
+// coordinateOf converts a network coordinate from the API. It returns nil if the number of dimensions is wrong.
+func coordinateOf(c *secgossipv1.Coordinate) *coordinate.Coordinate {
+	if len(c.GetVector()) != int(coordinate.DefaultConfig().Dimensionality) {
+		return nil
+	}
+	return &coordinate.Coordinate{Vec: c.GetVector(), Height: c.GetHeight(), Error: c.GetError()}
+}

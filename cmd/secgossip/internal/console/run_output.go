@@ -1,0 +1,165 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+const (
+	// outputPollInterval is the pause between two requests for the output of active runs.
+	outputPollInterval = 300 * time.Millisecond
+	// maxNoteHosts limits the successful hosts that a command asks for notes. `status` shows the notes of all hosts.
+	maxNoteHosts = 32
+)
+
+// RunPrinter prints the output and the notes of the runs that a command waits for. It uses its own queries and ignores
+// their errors, so that output never changes a result or an exit code.
+type RunPrinter struct {
+	session *session.Session
+	name    string            // name of the value or the event
+	isLive  bool              // print the output of all runs, also while they are active
+	Print   func(line string) // writes to standard error
+
+	mu           sync.Mutex
+	followedRuns []HostRun
+	printedRuns  map[runKey]*printedRun
+	hiddenHosts  map[string]bool // hosts whose hidden output was reported
+}
+
+// HostRun is the work of one host for a value or an event.
+type HostRun struct {
+	Node, Id string
+	State    string // State field of a client.HostResult or a client.HostProgress
+
+	HasNoNotes bool // the host has reported that its successful runs have no notes
+}
+
+// NewRunPrinter returns a printer for the runs of a name. With isLive, it prints the output of all runs.
+func NewRunPrinter(s *session.Session, name string, stderr io.Writer, isLive bool) *RunPrinter {
+	var stderrMu sync.Mutex // follow prints from its own goroutine
+	printLine := func(line string) {
+		stderrMu.Lock()
+		defer stderrMu.Unlock()
+		fmt.Fprintln(stderr, line)
+	}
+	return &RunPrinter{
+		session: s, name: name, isLive: isLive, Print: printLine,
+		printedRuns: make(map[runKey]*printedRun), hiddenHosts: make(map[string]bool),
+	}
+}
+
+// Follow polls and prints the output of the runs passed to NoteRun, until stop is called. If valueID is not
+// empty, it also follows that value on all hosts. It does nothing unless isLive is set.
+func (p *RunPrinter) Follow(ctx context.Context, valueID string) (stop func()) {
+	if !p.isLive || p.session.Operator == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if valueID != "" {
+			cluster.AskAboutName(ctx, p.session, p.name, func(node string, _ *secgossipv1.ValueProgress) bool {
+				p.NoteRun(HostRun{Node: node, Id: valueID, State: client.StateRunning})
+				return true
+			})
+		}
+		for ; ctx.Err() == nil; retry.Sleep(ctx, outputPollInterval) {
+			p.mu.Lock()
+			followed := slices.Clone(p.followedRuns)
+			p.mu.Unlock()
+			p.printHosts(ctx, followed, false)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// NoteRun adds a run to the list that follow polls, or removes the run if it has ended.
+func (p *RunPrinter) NoteRun(run HostRun) {
+	if !p.isLive {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.followedRuns = slices.DeleteFunc(p.followedRuns, func(other HostRun) bool { return other.Node == run.Node })
+	if run.MayBeActive() {
+		p.followedRuns = append(p.followedRuns, run)
+	}
+}
+
+// MayBeActive reports whether the host may still write output for the run.
+func (r HostRun) MayBeActive() bool {
+	return r.State == client.StateRunning || r.State == client.StateUnknown
+}
+
+// PrintRuns prints the output of failed or active runs, and the notes of successful runs.
+func (p *RunPrinter) PrintRuns(ctx context.Context, runs []HostRun) {
+	if p.session.Operator == nil {
+		return // a query needs the signature of a client
+	}
+	inState := func(state string) []HostRun {
+		return slices.DeleteFunc(slices.Clone(runs), func(run HostRun) bool { return run.State != state })
+	}
+	failed, done := slices.Concat(inState(client.StateFailed), inState(client.StateRunning)), inState(client.StateDone)
+	omitted := 0
+	if !p.isLive {
+		done = slices.DeleteFunc(done, func(run HostRun) bool { return run.HasNoNotes })
+		omitted = max(0, len(failed)-cluster.MaxFailingHosts)
+		failed, done = failed[:len(failed)-omitted], done[:min(len(done), maxNoteHosts)]
+	}
+	p.printHosts(ctx, slices.Concat(done, failed), true)
+	if omitted > 0 {
+		p.Print(fmt.Sprintf("secgossip: the output on %d more hosts is not shown; --output shows all", omitted))
+	}
+}
+
+// printHosts asks hosts once for their runs, and prints the new parts. isLast is set if the wait has ended.
+func (p *RunPrinter) printHosts(ctx context.Context, hosts []HostRun, isLast bool) {
+	var hidden []string
+	for group := range slices.Chunk(hosts, question.MaxOutputHosts) {
+		nodes := lists.Convert(group, func(host HostRun) string { return host.Node })
+		answers := cluster.AskForOutput(ctx, p.session, p.name, nodes...)
+		p.mu.Lock()
+		for _, host := range group {
+			if p.printHost(host, answers[host.Node].GetRuns(), isLast) && !p.hiddenHosts[host.Node] {
+				p.hiddenHosts[host.Node], hidden = true, append(hidden, term.SafeText(host.Node))
+			}
+		}
+		p.mu.Unlock()
+	}
+	if len(hidden) > 0 {
+		p.Print(fmt.Sprintf("secgossip: this client may not read the output and the notes on %s. "+
+			"To allow it, set show-output: yes for the handler there", strings.Join(hidden, ", ")))
+	}
+}
+
+// PrintBlocked prints why handlers cannot run on the hosts in the state verdict.Blocked.
+func (p *RunPrinter) PrintBlocked(ctx context.Context, states map[string]verdict.State) {
+	nodes := verdict.ListHosts(states, verdict.Blocked)
+	if nodes = nodes[:min(len(nodes), cluster.MaxFailingHosts)]; len(nodes) == 0 {
+		return
+	}
+	asked, _ := question.Ask(ctx, p.session.SendQuestion, question.Value{Name: p.name, Nodes: nodes})
+	for _, node := range nodes {
+		if reason := asked.ByHost[node].GetRollout().GetBlockedReason(); reason != "" {
+			p.printNote(node, "the event waits for a handler: "+reason)
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package console
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+)
+
+// This file turns the answers of hosts into lines. Each line names its host and is escaped, because a handler controls
+// its output. The caller of printHost holds RunPrinter.mu.
+
+// printHost prints the runs of one host. It reports whether it omitted output that the client may not read.
+func (p *RunPrinter) printHost(host HostRun, runs []*secgossipv1.RunOutput, isLast bool) (isHidden bool) {
+	node := host.Node
+	isAwaited := func(run *secgossipv1.RunOutput) bool { return run.GetId() == host.Id }
+	hasFailed := slices.ContainsFunc(runs, func(run *secgossipv1.RunOutput) bool {
+		return isAwaited(run) && run.GetFailed()
+	})
+	for _, run := range runs {
+		showsOutput := p.isLive || run.GetFailed() || run.GetActive() && !hasFailed // a retry would repeat the output
+		switch {
+		case !isAwaited(run):
+			if isLast && host.MayBeActive() && run.GetActive() && !slices.ContainsFunc(runs, isAwaited) {
+				p.printNote(node, fmt.Sprintf("the handler is busy with the run for %s, which began at %s. "+
+					"With cancel: yes, a later value or event ends such a run",
+					term.ShortenText(string(run.GetText())), run.GetBegin().AsTime().Format(time.RFC3339)))
+			}
+		case run.GetHidden():
+			if !run.GetFailed() && run.GetIncomplete() && isLast {
+				p.printNote(node, "the handler may not have done all of its work")
+			}
+			isHidden = isHidden || showsOutput || run.GetIncomplete()
+		case showsOutput || run.GetIncomplete():
+			p.printRun(node, run, showsOutput, isLast || !run.GetActive())
+		}
+	}
+	return isHidden
+}
+
+// HasPrintedFailure reports whether p has already printed a failed run of node.
+func (p *RunPrinter) HasPrintedFailure(node string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, run := range p.printedRuns {
+		if key.node == node && run.hasNotes {
+			return true
+		}
+	}
+	return false
+}
+
+// runKey identifies a run. A value may have several runs on one host.
+type runKey struct {
+	node    string
+	handler uint32
+	begin   int64 // Unix microseconds
+}
+
+// printedRun records how much of a run was printed.
+type printedRun struct {
+	stdout, stderr   uint64 // bytes
+	action, hasNotes bool
+}
+
+func (p *RunPrinter) printRun(node string, run *secgossipv1.RunOutput, showsOutput, isComplete bool) {
+	key := runKey{node, run.GetHandler(), run.GetBegin().AsTime().UnixMicro()}
+	if p.printedRuns[key] == nil {
+		p.printedRuns[key] = new(printedRun)
+	}
+	printed := p.printedRuns[key]
+	if showsOutput {
+		p.printStream(node, run.GetStdout(), run.GetStdoutSize(), &printed.stdout, isComplete)
+		p.printStream(node, run.GetStderr(), run.GetStderrSize(), &printed.stderr, isComplete)
+	}
+	if run.GetAction() != "" && !printed.action {
+		printed.action = true
+		p.printLines(node+" "+run.GetAction(), run.GetActionOutput())
+	}
+	if (run.GetFailed() || run.GetIncomplete()) && !printed.hasNotes {
+		printed.hasNotes = true
+		for _, note := range run.GetNotes() {
+			p.printNote(node, note)
+		}
+	}
+}
+
+// printStream prints the new output of a stream. size is the total length of the stream, tail holds its last
+// bytes, and *printed counts the bytes already printed. An unfinished line waits for the next call, unless
+// isComplete is set.
+func (p *RunPrinter) printStream(node string, tail []byte, size uint64, printed *uint64, isComplete bool) {
+	if size <= *printed {
+		return
+	}
+	if fresh, kept := size-*printed, uint64(len(tail)); fresh > kept {
+		p.Print(fmt.Sprintf("%s ... %d bytes skipped", term.SafeText(node), fresh-kept))
+	} else {
+		tail = tail[kept-fresh:]
+	}
+	end := len(tail)
+	if !isComplete {
+		end = bytes.LastIndexByte(tail, '\n') + 1
+	}
+	p.printLines(node, tail[:end])
+	*printed = size - uint64(len(tail)-end)
+}
+
+func (p *RunPrinter) printLines(source string, output []byte) {
+	for line := range strings.Lines(string(output)) {
+		p.Print(term.SafeText(source) + " | " + disarmCICommands(term.OutputText(strings.TrimSuffix(line, "\n"))))
+	}
+}
+
+func (p *RunPrinter) printNote(node, note string) {
+	p.Print(fmt.Sprintf("secgossip: on %s, %s", term.SafeText(node), disarmCICommands(term.SafeText(note))))
+}
+
+// disarmCICommands alters the log commands of GitHub Actions, Azure Pipelines and TeamCity that work anywhere
+// in a line. The other commands work only at the start of a line, where the host name stands.
+func disarmCICommands(line string) string {
+	return strings.NewReplacer("##[", `##\[`, "##vso[", `##vso\[`, "##teamcity[", `##teamcity\[`).Replace(line)
+}

@@ -1,0 +1,40 @@
+package console
+
+import (
+	"bytes"
+	"testing"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+)
+
+func TestLiveOutputPrintsEachLineOnceAndCountsSkippedBytes(t *testing.T) {
+	var got bytes.Buffer
+	p := NewRunPrinter(nil, "deploy", &got, true)
+	for _, run := range []*secgossipv1.RunOutput{
+		{Active: true, Stdout: []byte("one\ntw"), StdoutSize: 6},
+		{Active: true, Stdout: []byte("one\ntwo\n"), StdoutSize: 8},
+		{Active: true, Stdout: []byte("one\n"), StdoutSize: 4}, // a late answer
+		{Stdout: []byte("end"), StdoutSize: 111},
+		{Stdout: []byte("end"), StdoutSize: 111},
+	} {
+		p.printHost(HostRun{Node: "a"}, []*secgossipv1.RunOutput{run}, false)
+	}
+	if want := "a | one\na | two\na ... 100 bytes skipped\na | end\n"; got.String() != want {
+		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}
+
+func TestOutputCannotControlATerminalOrACISystem(t *testing.T) {
+	var got bytes.Buffer
+	output := []byte("::error::x\n\x1b[2J\r::stop\nsee ##[error]x\n")
+	run := &secgossipv1.RunOutput{Failed: true, Stderr: output, StderrSize: uint64(len(output)), Notes: []string{"\n::x"}}
+	NewRunPrinter(nil, "deploy", &got, false).printHost(HostRun{Node: "a"}, []*secgossipv1.RunOutput{run}, true)
+	want := `a | ::error::x
+a | "\x1b[2J\r::stop"
+a | see ##\[error]x
+secgossip: on a, "\n::x"
+`
+	if got.String() != want {
+		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}

@@ -1,0 +1,116 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// ReadPageRuns returns the latest runs on a host with their output, newest first. If id is not empty, it returns only
+// the runs for that value or event.
+func ReadPageRuns(ctx context.Context, s *session.Session, view cluster.Snapshot, host, id string) ([]ui.Run, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	canList := s.Operator == nil || s.IsGranted(rpcauth.Monitor) || s.Host != nil && host == view.Health.Node
+	var listed []*secgossipv1.Run
+	var err error
+	switch req := (&secgossipv1.ListRunsRequest{EventId: id}); {
+	case canList && host == view.Health.Node:
+		var answer *secgossipv1.ListRunsResponse
+		answer, err = s.ListRuns(ctx, req)
+		listed = answer.GetRuns()
+	case s.Operator == nil:
+		err = errors.New("the runs of other hosts need a client with the grant monitor")
+	case canList:
+		listed, err = cluster.RunsOfHost(ctx, s, host, req)
+	}
+	if err != nil {
+		return nil, errors.New(rpc.ErrorText(s.ExplainCallError(err)))
+	}
+	runs := lists.Convert(listed, func(run *secgossipv1.Run) ui.Run { return pageRunOf(cluster.RunOf(run)) })
+	// Only the query for a name returns active runs and the output of actions. That query needs no monitor grant.
+	for _, v := range view.ListValues() {
+		isUnsettled := slices.ContainsFunc(v.Hosts, func(h activity.HostValue) bool {
+			return h.Node == host && (!canList || h.State == activity.Running || h.State == activity.Failed)
+		})
+		if !isUnsettled || s.Operator == nil {
+			continue
+		}
+		for _, output := range cluster.AskForOutput(ctx, s, v.Name, host)[host].GetRuns() {
+			if id == "" || output.GetId() == id {
+				runs = addRunOutput(runs, v.Name, output)
+			}
+		}
+	}
+	if len(runs) == 0 && !canList {
+		return nil, errors.New("earlier runs need a client with the grant monitor")
+	}
+	slices.SortStableFunc(runs, func(a, b ui.Run) int { return b.Begin.Compare(a.Begin) })
+	return runs, nil
+}
+
+func pageRunOf(v cluster.Run) ui.Run {
+	run := ui.Run{
+		ID:     term.SafeText(v.EventID),
+		Title:  strings.TrimSpace(term.SafeText(v.Name) + " " + term.InputText([]byte(v.Text))),
+		Client: term.SafeText(v.Principal), Seconds: v.DurationMS / 1000, Begin: v.Begin,
+		State: activity.Done, Notes: lists.Convert(v.Notes, term.SafeText),
+	}
+	if v.Name == "" {
+		run.Title = term.SafeText(v.Event)
+	} else if v.Event == "query" {
+		run.Title = "Query " + run.Title
+	}
+	if v.Error != "" {
+		run.State, run.Reason = activity.Failed, term.SafeText(v.Error)
+	} else if v.ExitCode != 0 {
+		run.State, run.Reason = activity.Failed, fmt.Sprint("exit code ", v.ExitCode)
+	}
+	run.Outputs = slices.Concat(outputOf("stdout", v.Stdout), outputOf("stderr", v.Stderr))
+	if omitted := v.StdoutOmitted + v.StderrOmitted; omitted > 0 {
+		run.Notes = append(run.Notes, fmt.Sprintf("%d bytes in the middle of the output are not shown", omitted))
+	}
+	return run
+}
+
+// addRunOutput adds the output of a failed action to its run. It first adds the run if runs lacks it.
+func addRunOutput(runs []ui.Run, name string, output *secgossipv1.RunOutput) []ui.Run {
+	begin := cluster.TimeOf(output.GetBegin())
+	i := slices.IndexFunc(runs, func(run ui.Run) bool { return run.ID == output.GetId() && run.Begin.Equal(begin) })
+	if i < 0 {
+		run := ui.Run{
+			ID: term.SafeText(output.GetId()), Title: name + " " + term.InputText(output.GetText()), Begin: begin,
+			State: activity.Done, Notes: lists.Convert(output.GetNotes(), term.SafeText), IsHidden: output.GetHidden(),
+			Outputs: slices.Concat(outputOf("stdout", output.GetStdout()), outputOf("stderr", output.GetStderr())),
+		}
+		if output.GetActive() {
+			run.State = activity.Running
+		} else if output.GetFailed() {
+			run.State = activity.Failed
+		}
+		i, runs = len(runs), append(runs, run)
+	}
+	action := outputOf("action "+term.SafeText(output.GetAction()), output.GetActionOutput())
+	runs[i].Outputs = append(runs[i].Outputs, action...)
+	return runs
+}
+
+// outputOf returns the escaped output of one stream, or nil if the stream is empty.
+func outputOf(source string, output []byte) []ui.Output {
+	if text := strings.Trim(string(output), "\r\n"); text != "" {
+		return []ui.Output{{Source: source, Text: term.OutputText(text)}}
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+package console
+
+import (
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// maxPageRuns limits the runs of successful events in one view, so that the view of a large cluster stays small.
+const maxPageRuns = 10_000
+
+// BrowserViewOf converts the state of a watcher to the data of the browser page.
+func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
+	h := current.Health
+	view := ui.View{
+		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
+		SeenAt: current.SeenAt, Failure: current.Problem, CanFire: canFire,
+		Hosts:  lists.Convert(current.Members, pageHostOf),
+		Values: current.ListValues(), HasValues: current.HasValues, ValuesNote: current.ValuesNote,
+		Epoch: h.Epoch, EpochSince: current.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
+		Keeper: term.SafeText(h.Keeper), Log: current.WarningLines,
+		Authorities: lists.Convert(current.Authorities, func(a *secgossipv1.Authority) ui.Authority {
+			return ui.Authority{
+				Name: term.SafeText(a.GetName()), Class: a.GetClass(),
+				ExpiresAt: cluster.TimeOf(a.GetCertificate().GetUntil()), IsOverdue: a.GetCertificate().GetOverdue(),
+			}
+		}),
+	}
+	if current.MissingEventsReason != "" {
+		view.ChangesNote = "some events are missing: " + current.MissingEventsReason
+	}
+	ui.PlaceHosts(view.Hosts)
+	for i, p := range slices.Concat(h.Warnings, h.Advice) {
+		if p.IsUnanswered && len(p.Nodes) == 0 {
+			p.Nodes = h.SilentNodes
+		}
+		view.Problems = append(view.Problems, ui.Problem{
+			What: term.SafeText(p.Description), Next: term.SafeLines(p.NextStep),
+			Nodes: lists.Convert(p.Nodes, term.SafeText),
+			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
+			IsFailedRun: p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code,
+		})
+	}
+	runs := 0
+	for _, c := range current.ListChanges() {
+		if c.Kind == activity.KindEvent && c.State == activity.Done {
+			if runs += len(c.Runs); runs > maxPageRuns {
+				view.ChangesNote = "older events that have succeeded everywhere are not shown"
+				continue
+			}
+		}
+		view.Changes = append(view.Changes, c)
+	}
+	return view
+}
+
+func pageHostOf(m cluster.WatchedMember) ui.Host {
+	host := ui.Host{
+		Name: term.SafeText(m.Name), Status: m.Status, Detail: cluster.StatusText(m.Member),
+		Since:      cluster.PresenceOf(m).Time,
+		IsExpected: m.IsExpected(), IsFlapping: m.IsFlapping, IsKeeper: m.Keeper,
+		Path: m.Path, RTT: m.RTT, Tags: make(map[string]string), Version: term.SafeText(m.Release), Epoch: m.Epoch,
+		Key: m.PrincipalKey, IsOverdue: m.IsOverdue,
+	}
+	if m.Addr != "" {
+		host.Address = m.Address()
+	}
+	if m.ExpiresAt.Unix() > 0 {
+		host.ExpiresAt = m.ExpiresAt
+	}
+	for name, value := range m.Tags {
+		host.Tags[term.SafeText(name)] = term.SafeText(value)
+	}
+	if m.Coordinate != nil {
+		host.Place = &ui.Place{Vector: m.Coordinate.Vec, Height: m.Coordinate.Height}
+	}
+	return host
+}

@@ -1,0 +1,7 @@
+package session
+
+// ClusterCommands lists the commands that may use any agent of the client. All other commands concern one host.
+var ClusterCommands = []string{
+	"ban", "event", "evict", "force-leave", "get", "handlers outcome", "invite", "keys rotate", "keys status",
+	"members", "pki list", "query", "set", "status", "stream", "top", "ui", "unban", "unset",
+}

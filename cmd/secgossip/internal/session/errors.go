@@ -1,0 +1,128 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// ExplainCallError adds the agent's address, a likely cause and a hint to the error of a call. The agent
+// itself gives no reason to an unauthenticated caller.
+func (s *Session) ExplainCallError(err error) error {
+	answer, ok := errors.AsType[*connect.Error](err)
+	if !ok {
+		return err
+	}
+	if answer.IsRemote() {
+		switch answer.Code() {
+		case connect.CodeUnauthenticated:
+			return s.explainRefusal(err)
+		case connect.CodeCanceled: // the agent canceled the call, because the error is remote
+			return s.stoppedError()
+		}
+		return err
+	}
+	addr := s.agentLabel()
+	var transport *url.Error
+	var opErr *net.OpError // error of an open stream
+	switch {
+	case isRefusedHandshake(err):
+		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w",
+			ErrForbidden, addr, RootCause(err))
+	case errors.Is(err, client.ErrOtherNode):
+		return fmt.Errorf("%w: %w", ErrUnreachable, RootCause(err)) // the cause already includes a hint
+	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
+		return problem.New(
+			fmt.Errorf("%w: %s: do not believe what answers there: %w", ErrUnreachable, addr, RootCause(err)),
+			"call another agent with --rpc-addr. If you control the host again, enroll it again: {} on a keeper",
+			problem.OnKeeper("secgossip invite NAME"))
+	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
+		return problem.New(fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w",
+			ErrUnreachable, addr, RootCause(err)),
+			"a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. "+
+				"After that, enroll that host again: {} on a keeper, and {} there once its home is moved away. If the "+
+				"date here is wrong, set the clock", problem.OnKeeper("secgossip invite NAME"),
+			problem.OnOther("secgossip enroll"))
+	case errors.Is(err, pki.ErrRootReplaced):
+		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
+			"its agent does not know the new root yet. Reload it: {} on that host, or SIGHUP",
+			problem.Here("systemctl reload secgossip"))
+	case errors.Is(err, pki.ErrSignerRevoked):
+		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
+			"another keeper gives it a new certificate within a minute: try again then")
+	case IsAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
+		return problem.New(
+			fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", ErrUnreachable, addr, RootCause(err)),
+			"another cluster's agent may listen there, or bundle.pem in your home is another cluster's; select the "+
+				"right agent with --rpc-addr")
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return s.stoppedError()
+	case errors.Is(err, context.DeadlineExceeded):
+		err = fmt.Errorf("%w: no answer from %s within %s", ErrUnreachable, addr, s.Timeout)
+	case errors.As(err, &transport), errors.As(err, &opErr), errors.Is(err, rpc.ErrConnectionLost),
+		answer.Code() == connect.CodeUnavailable:
+		err = fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err))
+	default:
+		return err
+	}
+	if addr := s.askLocalRPCAddr(); addr != "" {
+		return problem.New(err, "the agent of this host listens on another address: add --rpc-addr {}", shell.Quote(addr))
+	}
+	return problem.New(err, "is the agent running, and is this its RPC address? The RPC port is 7373 by default, "+
+		"and never the gossip port. Use --rpc-addr to call another agent")
+}
+
+// stoppedError returns the error for an agent that stopped during a call.
+func (s *Session) stoppedError() error {
+	return problem.New(fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.agentLabel()),
+		"see its log for the cause. The operation may have completed: check {} and {}",
+		problem.Here("secgossip status"), problem.Here("secgossip keys list"))
+}
+
+// explainRefusal adds a hint to an authentication error. The hint names any problem that a local check of the
+// token finds.
+func (s *Session) explainRefusal(err error) error {
+	if s.Operator == nil {
+		return err
+	}
+	if invalid := homedir.RereadClient(s.Operator, time.Now()).CheckToken(time.Now()); invalid != nil {
+		return problem.New(err, "{}", problem.Join("; ", problem.Do(invalid.Error()), HintOf(invalid)))
+	}
+	return problem.New(err, "see the agent's log for the reason: look for \"rpc audit\"")
+}
+
+// RootCause returns the error inside the Connect and HTTP wrappers, which only repeat the code and the
+// address.
+func RootCause(err error) error {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Err
+	}
+	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.Unwrap() != nil {
+		err = answer.Unwrap()
+	}
+	if transport, ok := errors.AsType[*url.Error](err); ok {
+		return transport.Err
+	}
+	return err
+}
+
+// isRefusedHandshake reports whether the agent rejected the client's certificate. In TLS 1.3, the alert
+// arrives after the client's handshake, in response to the first request. net/http keeps only the text of the
+// alert.
+func isRefusedHandshake(err error) bool {
+	return strings.Contains(err.Error(), "remote error: tls:")
+}

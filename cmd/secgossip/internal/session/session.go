@@ -1,0 +1,77 @@
+// Package session holds the connection of a command to its agent, and turns its errors into hints and exit codes.
+package session
+
+import (
+	"context"
+	"slices"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// Session is the connection of a command to its agent.
+type Session struct {
+	*client.Client
+	Operator *homedir.Client // client identity; nil if the session uses only the host socket
+	Addr     string          // agent address, formatted for error messages
+	Failover *rpc.Failover   // nil unless the session has several agents
+
+	IsLocalAgent bool           // the agent belongs to this home and runs on this host
+	IsClientOnly bool           // the home has no node, so commands for the agent's host cannot use it
+	Host         *client.Client // additional connection through the host socket, or nil
+	OwnSocket    func() string  // returns the socket of the home's agent; nil without a client
+}
+
+// Use opens a session, passes it to f, and closes it. It sets no time limit.
+func Use(open func() (*Session, error), f func(s *Session) error) error {
+	s, err := open()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return f(s)
+}
+
+// IsGranted reports whether the session has a client whose token has the admin grant or a grant for one of
+// the verbs. Callers use it to avoid calls that the agent would refuse and audit.
+func (s *Session) IsGranted(verbs ...rpcauth.Verb) bool {
+	return s.Operator != nil && HasGrant(s.Operator, verbs...)
+}
+
+// HasGrant reports whether the token of a client has the admin grant or a grant for one of the verbs.
+func HasGrant(operator *homedir.Client, verbs ...rpcauth.Verb) bool {
+	raw, err := rpcauth.ParseTokenText(operator.Token)
+	if err != nil {
+		return false
+	}
+	token, err := rpcauth.InspectToken(raw)
+	return err == nil && slices.ContainsFunc(token.Grants, func(g rpcauth.Grant) bool {
+		return g == rpcauth.Grant(rpcauth.Admin) || slices.Contains(verbs, g.Verb())
+	})
+}
+
+// SendQuestion is a question.Sender.
+func (s *Session) SendQuestion(ctx context.Context, req rpcauth.QueryRequest, onReply func(client.Reply)) (
+	missing []string, err error,
+) {
+	req.Timeout = min(req.Timeout, s.Timeout)
+	return s.Ask(ctx, req, client.QueryCallbacks{Replied: onReply, Unanswered: onReply})
+}
+
+// agentLabel returns the address of the agent in use, for error messages.
+func (s *Session) agentLabel() string {
+	if s.Failover != nil {
+		return s.Failover.Label()
+	}
+	return s.Addr
+}
+
+// Close closes all connections of the session.
+func (s *Session) Close() {
+	s.Client.Close()
+	if s.Host != nil {
+		s.Host.Close()
+	}
+}

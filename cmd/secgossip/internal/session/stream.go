@@ -1,0 +1,35 @@
+package session
+
+import (
+	"errors"
+	"io"
+)
+
+// Receiver is a stream of responses from the agent.
+type Receiver[T any] interface{ Receive() (T, error) }
+
+// ReadAll passes each response of a stream to take, until the stream ends or take fails. err is the error from
+// opening the stream.
+func ReadAll[T any](s *Session, stream Receiver[T], err error, take func(T) error) error {
+	if err != nil {
+		return s.ExplainCallError(err)
+	}
+	for {
+		batch, err := stream.Receive()
+		if err != nil {
+			return s.ExplainStreamEnd(err)
+		}
+		if err := take(batch); err != nil {
+			return err
+		}
+	}
+}
+
+// ExplainStreamEnd returns the error for a stream that has ended. An end without an error means that the
+// agent has stopped.
+func (s *Session) ExplainStreamEnd(err error) error {
+	if errors.Is(err, io.EOF) {
+		return s.stoppedError()
+	}
+	return s.ExplainCallError(err)
+}

@@ -1,0 +1,108 @@
+package term
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// Progress displays the state of each node. On a terminal, it redraws one line per node. Otherwise it prints
+// a line for each change. Callers must escape all strings.
+type Progress struct {
+	output     io.Writer
+	isTerminal bool
+	startTime  time.Time
+
+	// mu guards the following fields against HasState and ShowNote, which another goroutine may call.
+	mu         sync.Mutex
+	nodes      []NodeProgress // in the order of their first update
+	drawnLines int            // number of lines currently on the terminal
+}
+
+// NodeProgress is the state of one node in a Progress.
+type NodeProgress struct {
+	Name, State string
+	elapsedTime time.Duration
+}
+
+// NewProgress returns a Progress that writes to out, and measures times from begun.
+func NewProgress(out io.Writer, begun time.Time) *Progress {
+	_, isTerminal := TerminalOf(out)
+	return &Progress{output: out, isTerminal: isTerminal, startTime: begun}
+}
+
+// ShowState records and displays the new state of a node.
+func (p *Progress) ShowState(node, state, detail string, now time.Time) {
+	p.Set(NodeProgress{node, state, now.Sub(p.startTime)})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.isTerminal {
+		fmt.Fprintf(p.output, "%s: %s%s\n", node, state, detail)
+		return
+	}
+	if p.drawnLines > 0 {
+		fmt.Fprintf(p.output, "\x1b[%dA", p.drawnLines) // move the cursor up to the first drawn line
+	}
+	for _, n := range p.nodes {
+		fmt.Fprintf(p.output, "\r\x1b[K%s: %s\n", n.Name, n.State)
+	}
+	p.drawnLines = len(p.nodes)
+}
+
+// UpdateNode calls ShowState if the node's state has changed.
+func (p *Progress) UpdateNode(node, state, detail string) {
+	if !p.HasState(node, state) {
+		p.ShowState(node, state, detail, time.Now())
+	}
+}
+
+// MarkNotReached records a node as "not reached", unless the node already has a state.
+func (p *Progress) MarkNotReached(node string) {
+	if !slices.ContainsFunc(p.nodes, func(n NodeProgress) bool { return n.Name == node }) {
+		p.Set(NodeProgress{Name: node, State: "not reached"})
+	}
+}
+
+// ShowNote prints a text. On a terminal, the next update draws the nodes below that text.
+func (p *Progress) ShowNote(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fmt.Fprintln(p.output, text)
+	p.drawnLines = 0
+}
+
+// HasState reports whether a node is in the given state.
+func (p *Progress) HasState(node, state string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.nodes, func(n NodeProgress) bool { return n.Name == node && n.State == state })
+}
+
+// Set records the state of a node without displaying it.
+func (p *Progress) Set(current NodeProgress) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, n := range p.nodes {
+		if n.Name == current.Name {
+			p.nodes[i] = current
+			return
+		}
+	}
+	p.nodes = append(p.nodes, current)
+}
+
+// Rows returns the final table, with the state of each node and the seconds it took to reach that state.
+func (p *Progress) Rows() [][]string {
+	rows := [][]string{{"NODE", "STATE", "SECONDS"}}
+	for _, n := range p.nodes {
+		seconds := "-"
+		if n.elapsedTime > 0 {
+			seconds = strconv.FormatFloat(n.elapsedTime.Seconds(), 'f', 2, 64)
+		}
+		rows = append(rows, []string{n.Name, n.State, seconds})
+	}
+	return rows
+}

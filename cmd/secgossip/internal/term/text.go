@@ -1,0 +1,109 @@
+// Package term formats text, tables and progress for a terminal or a pipe.
+//
+// Text from users and other hosts passes through [SafeText] or a function like it, so that it cannot control a
+// terminal.
+package term
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// ShortenText escapes the input of a run for a terminal, and cuts a long input.
+func ShortenText(text string) string {
+	const maxLength = 80 // fits the name of an image with its tag
+	text = strings.TrimSuffix(text, "\n")
+	if short := fmt.Sprintf("%.*s", maxLength, text); short != text {
+		return SafeText(short) + "..."
+	}
+	return SafeText(text)
+}
+
+// OutputText escapes each line of a handler's output for a terminal. It replaces tabs with spaces, so that
+// stack traces stay readable.
+func OutputText(output string) string {
+	escape := func(line string) string {
+		return SafeText(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    "))
+	}
+	return strings.Join(lists.Convert(strings.Split(output, "\n"), escape), "\n")
+}
+
+// SafeText makes untrusted text safe to print on a terminal. If s contains an unprintable character, the
+// result is quoted and escaped.
+func SafeText(s string) string {
+	for _, r := range s {
+		if !IsSafe(r) {
+			return strconv.QuoteToASCII(s)
+		}
+	}
+	return s
+}
+
+// IsSafe reports whether a terminal shows r as a character.
+func IsSafe(r rune) bool { return unicode.IsPrint(r) && r != unicode.ReplacementChar }
+
+// FormatDate formats a time in UTC, to the minute.
+func FormatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+
+// SafeLines applies SafeText to each line of s, and indents all lines after the first.
+func SafeLines(s string) string {
+	return strings.Join(lists.Convert(strings.Split(s, "\n"), SafeText), "\n  ")
+}
+
+// PayloadText formats a payload for one line: as text if it is printable, else its first 32 bytes as hexadecimal. A
+// large payload appears as its size and hash.
+func PayloadText(payload []byte) string {
+	if len(payload) > rpcauth.MaxEventPayload {
+		return fmt.Sprintf("%d bytes, SHA-256 %x", len(payload), sha256.Sum256(payload))
+	}
+	if text := SafeText(string(payload)); text == string(payload) {
+		return text
+	}
+	if len(payload) > 32 {
+		return hex.EncodeToString(payload[:32]) + "…"
+	}
+	return hex.EncodeToString(payload)
+}
+
+// OrDash is like SafeText, but returns a dash for an empty text.
+func OrDash(s string) string { return cmp.Or(SafeText(s), "-") }
+
+// CommandWithText returns a call of secgossip with args, and with value as its last argument. A value that a terminal
+// or a hint cannot show is written in the $'...' quotes of bash and zsh.
+func CommandWithText(value string, args ...string) string {
+	text := shell.Quote(value)
+	if SafeText(value) != value || strings.Contains(value, "`") {
+		var escaped strings.Builder
+		for _, c := range []byte(value) {
+			if c < ' ' || c > '~' || strings.IndexByte("'\\`", c) >= 0 {
+				fmt.Fprintf(&escaped, `\x%02x`, c)
+			} else {
+				escaped.WriteByte(c)
+			}
+		}
+		text = "$'" + escaped.String() + "'"
+	}
+	if strings.HasPrefix(value, "-") {
+		text = "-- " + text
+	}
+	return "secgossip " + strings.Join(args, " ") + " " + text
+}
+
+// InputText escapes a value or a payload for one line.
+func InputText(input []byte) string {
+	if len(input) > rpcauth.MaxEventPayload || !utf8.Valid(input) {
+		return PayloadText(input)
+	}
+	return SafeText(strings.TrimSuffix(string(input), "\n"))
+}

@@ -1,9 +1,0 @@
-package main
-
-import "golang.org/x/sys/unix"
-
-// discardInput discards the unread input of a terminal. It ignores errors.
-func discardInput(fd int) { _ = unix.IoctlSetPointerInt(fd, unix.TIOCFLUSH, unix.TCIFLUSH) }
-
-// enableEscapes does nothing, because all terminals of this platform interpret escape sequences.
-func enableEscapes() {}
