@@ -163,10 +163,11 @@ func (b *Bus) handleExpired(raw []byte) {
 	}
 	event, err := b.config.Verifier.VerifyExpired(marked.Event)
 	if err != nil {
-		b.counts.refusedEvents.Add(1)
-		return
-	}
-	if b.config.Now().Before(event.Expires) { // not expired by the local clock
+		// An invalid event still fills its position, as in verifyIncoming. Otherwise it would count as lost.
+		if b.counts.refusedEvents.Add(1); mayVerifyLater(err) {
+			return
+		}
+	} else if b.config.Now().Before(event.Expires) { // not expired by the local clock
 		b.queueArrivals(b.processIncoming(incomingEvent{raw: raw, isRepair: true}))
 		return
 	}
@@ -182,7 +183,7 @@ func (b *Bus) handleExpired(raw []byte) {
 			b.origins.baselineFor(marked.OriginSequence), b.config.Now())
 		b.queueArrivals(ready)
 	}
-	if !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {
+	if err == nil && !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {
 		b.recordMissed(event)
 	}
 }
