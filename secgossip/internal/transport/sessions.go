@@ -288,3 +288,14 @@ func (s *sessions) wipeSessions() {
 	defer s.peersMu.Unlock()
 	clear(s.peers)
 }
+
+// readmitValid checks the peers that are cut off again, because a wrong clock may have been the reason.
+func (s *sessions) readmitValid() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.allSessions() {
+		if p.isCutOff.Load() {
+			s.cutOffOrReadmitLocked(p)
+		}
+	}
+}
