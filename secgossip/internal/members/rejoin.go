@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -126,8 +127,9 @@ func (f *Finder) Run(ctx context.Context) {
 			if p := f.claims.TakeOvertaken(); p != nil && f.members.Status(p.Name) == StatusAlive {
 				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
 			}
-			if p := f.nextDiallable(); p != nil {
-				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
+			diallable := f.nextDiallable()
+			if diallable != nil {
+				f.startAttemptIfFree(func() bool { return f.tryToReach(diallable) })
 			}
 			to := f.nextAbsent()
 			if to == nil && time.Since(begin) < StartupSyncPeriod {
@@ -135,7 +137,7 @@ func (f *Finder) Run(ctx context.Context) {
 					to = p
 				}
 			}
-			if to != nil {
+			if to != nil && to != diallable {
 				f.startAttemptIfFree(func() bool { return f.tryToReach(to) })
 			}
 		}
@@ -204,13 +206,22 @@ func (f *Finder) nextAbsent() *guard.Peer {
 	return absent[0]
 }
 
-// nextDiallable returns a random member that accepts connections if a push/pull is overdue, and otherwise nil. Members
-// before protocol 1.11 compare no views, so only the periodic push/pull replaces their lost gossip.
+// nextDiallable returns a node for a push/pull that probably accepts connections, or nil if none is due.
+//
+// If this node can dial no live member, it may be cut off. Most other nodes may be behind NAT, so nextAbsent may take
+// long to choose a useful node. Otherwise a push/pull is due only if the periodic push/pull has failed, because members
+// before protocol 1.11 compare no views.
 func (f *Finder) nextDiallable() *guard.Peer {
+	live, transport := f.members.Peers(), f.members.transport
+	if !slices.ContainsFunc(live, transport.AcceptsConnections) {
+		absent := f.absentNodes()
+		return cmp.Or(pickPeer(slices.Concat(live, absent), transport.HasAccepted),
+			pickPeer(absent, f.config.Roster.IsKeeper)) // new hosts dial a keeper too
+	}
 	if !f.states.IsPushPullOverdue() {
 		return nil
 	}
-	return pickPeer(f.members.Peers(), f.members.transport.AcceptsConnections)
+	return pickPeer(live, transport.AcceptsConnections)
 }
 
 func (f *Finder) hasRecentPacket(p *guard.Peer) bool {

@@ -2,6 +2,7 @@ package members
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,19 +30,20 @@ type finderNode struct {
 	unusedMethods
 	list *List
 
-	mu             sync.Mutex
-	nodes          []*guard.Peer
-	lastPacket     map[pki.Name]time.Time // arrival time of each node's last packet
-	takenEndpoints map[pki.Name]netip.AddrPort
-	answers        map[string]pki.Name // node that answers at each address
-	triedAddresses []string            // the addresses that were tried
-	askedNames     []pki.Name          // receivers of alive requests
-	dialDelay      time.Duration       // duration of each join attempt
-	isRenewing     bool                // whether this node's record changes at each call of ValidPeers
-	changes        uint64              // number of changes of this node's record
-	isLeaving      bool
-	isBehindNAT    bool
-	isStarved      bool // whether this node is short of CPU time
+	mu                 sync.Mutex
+	nodes              []*guard.Peer
+	lastPacket         map[pki.Name]time.Time // arrival time of each node's last packet
+	takenEndpoints     map[pki.Name]netip.AddrPort
+	answers            map[string]pki.Name // node that answers at each address
+	triedAddresses     []string            // the addresses that were tried
+	askedNames         []pki.Name          // receivers of alive requests
+	dialDelay          time.Duration       // duration of each join attempt
+	isRenewing         bool                // whether this node's record changes at each call of ValidPeers
+	changes            uint64              // number of changes of this node's record
+	publicNode, keeper pki.Name            // the node that has accepted a connection, and the keeper
+	isLeaving          bool
+	isBehindNAT        bool
+	isStarved          bool // whether this node is short of CPU time
 }
 
 // newTestFinder returns the Finder of node a, whose roster contains others.
@@ -64,6 +66,10 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 }
 
 func (c *finderNode) IsPushPullOverdue() bool { return false }
+
+func (c *finderNode) HasAccepted(p *guard.Peer) bool        { return p.Name == c.publicNode }
+func (c *finderNode) AcceptsConnections(p *guard.Peer) bool { return c.HasAccepted(p) }
+func (c *finderNode) IsKeeper(p *guard.Peer) bool           { return p.Name == c.keeper }
 
 func (c *finderNode) TakeOvertaken() *guard.Peer { return nil }
 
@@ -99,6 +105,19 @@ func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 			t.Errorf("a member that is not heard was tried %d times of 100, want about a half: there are two", got)
 		}
 	})
+}
+
+func TestNodeThatIsCutOffDialsAPublicHostOrAKeeper(t *testing.T) {
+	for _, row := range []struct{ public, keeper, want pki.Name }{
+		{"d", "e", "d"}, {"", "e", "e"}, {"b", "e", ""}, {"", "b", ""},
+	} {
+		f, c := newTestFinder("", "b", "d", "e")
+		c.setStatus("b", StatusAlive)
+		c.publicNode, c.keeper = row.public, row.keeper
+		if got := cmp.Or(f.nextDiallable(), new(guard.Peer)).Name; got != row.want {
+			t.Errorf("%+v: got %q", row, got)
+		}
+	}
 }
 
 func TestMemberThatLeftIsTriedOnlyIfANewRunSendsPackets(t *testing.T) {
@@ -359,7 +378,6 @@ func (c *finderNode) IsLeaving() bool {
 func (c *finderNode) Peers() []*guard.Peer { return c.ValidPeers() }
 
 func (c *finderNode) IsRevoked(*guard.Peer) bool { return false }
-func (c *finderNode) IsKeeper(*guard.Peer) bool  { return false }
 
 func (c *finderNode) Get(name pki.Name) *guard.Peer {
 	all := c.ValidPeers()
