@@ -86,7 +86,11 @@ func (w *world) awaitPromise(check string, limit time.Duration, verify func() er
 			time.Sleep(max(time.Second, waited/4))
 		default:
 			w.detailf("     waiting: %v", err)
-			time.Sleep(min(max(time.Second, waited/4), limit-time.Since(begun)))
+			pause := time.Second // measures the time to heal
+			if limit > roughHealingTime {
+				pause = max(pause, waited/4)
+			}
+			time.Sleep(min(pause, limit-time.Since(begun)))
 		}
 	}
 }

@@ -86,10 +86,13 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 	}
 	s.checkTargets("event --wait", at, e.filter, r, report.Confirmed, report.Missing)
 	s.checkReachable("event --wait", at, r, report.Confirmed)
-	if c.eviction == nil {
-		s.checkAnswers("event --wait", at, e.filter, r, slices.DeleteFunc(slices.Clone(report.Missing),
-			func(name string) bool { return !e.isFor(s.findHost(name)) }))
-	}
+	// The stream for a large payload takes about 10 round trips.
+	isTooShort := len(e.payload) > maxInlinePayload && time.Since(r.begunAt) < 12*s.traits.roundTrip
+	silent := slices.DeleteFunc(slices.Clone(report.Missing), func(name string) bool {
+		return !e.isFor(s.findHost(name))
+	})
+	s.checkAnswers("event --wait", at, e.filter, r, silent,
+		clientEvicted.onlyIf(c.eviction != nil), payloadIsLate.onlyIf(isTooShort))
 	switch {
 	case wait == waitDone:
 		s.checkDone(e, report.Hosts, r)
@@ -174,6 +177,8 @@ func (h *host) checkOrder(e *event, r *run) {
 	since := e.firedAt
 	wasHeldUp := w.traits.isRough() || h.hadPathTrouble(e.origin, since.Add(-w.healingTime())) ||
 		e.hadTrouble(h, paused|fullDisk|slowDisk) || len(e.payload) > maxInlinePayload && e.hadTrouble(h, down)
+	isSource := func(m *host) bool { return m != h && m.createdAt.Before(since) && !m.hadTrouble(unreachable, since) }
+	wasHeldUp = wasHeldUp || h != e.origin && !slices.ContainsFunc(w.members, isSource)
 	excuse := cmp.Or(stateIsLost.onlyIf(e.origin.hadTrouble(wiped, since)),
 		clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)), eventHeldUp.onlyIf(wasHeldUp && e.name != "ship"))
 	description := fmt.Sprintf("%s runs %s for %d after a later event through %s",

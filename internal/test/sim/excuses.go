@@ -23,6 +23,7 @@ const (
 	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
 	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
 	eventHeldUp    excuse = "handlers.md: for a missing event or payload, and then continues without it."
+	payloadIsLate  excuse = "delivery.md: The event itself is delivered when its payload arrives."
 	eventReplaced  excuse = "handlers.md: A replaced event counts as `not run`."
 	originIsLost   excuse = "failover.md: An agent may confirm an event and fail before any other host has it."
 	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"

@@ -94,3 +94,17 @@ func (s *step) sufferOutage() {
 	}
 	time.Sleep(pick[time.Duration](s, 2, 5, 25, 70)*time.Second + s.upTo(2*time.Second))
 }
+
+// repeatOutages measures the time to heal in a random network with up to 8 upgraded hosts.
+func (s *step) repeatOutages() {
+	t := s.pickTraits()
+	t.hosts, t.hasNAT, t.isAged, t.oldProtocol = pick(s, 3, 5, maxMembers), s.oneIn(2), false, 0
+	s.foundCluster(t)
+	for range 4 {
+		time.Sleep(s.healingTime() + s.upTo(detectionTime))
+		s.sufferOutage()
+		s.endFaults()
+		s.awaitHealing()
+		s.users.Wait()
+	}
+}

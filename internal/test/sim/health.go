@@ -93,7 +93,9 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 			e = cmp.Or(e, h.excuseRefusal(c, since))
 		}
 		switch name {
-		case "members", "status", "reload", "get", "handlers outcome":
+		case "members", "status", "get", "handlers outcome":
+		case "reload": // reads the certificate, whose renewal may not be stored yet
+			e = cmp.Or(e, h.excuseDisk(since).onlyIf(h.mayBeExpired))
 		case "set", "unset":
 			e = cmp.Or(e, h.excuseDisk(since), h.excuseKeepers(since))
 		default:
@@ -104,10 +106,11 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 }
 
 // checkAnswers checks that a command reports only hosts with a fault as silent.
-func (w *world) checkAnswers(command string, at *host, f filter, r result, silent []string) {
+func (w *world) checkAnswers(command string, at *host, f filter, r result, silent []string, excuses ...excuse) {
 	for _, h := range w.members {
 		if always, _ := f.matchHost(h, r.begunAt.Add(-w.healingTime())); always {
-			e := cmp.Or(at.excusePath(h, r.begunAt), agentIsOff.onlyIf(at.hadTrouble(lostAnswers, r.begunAt)))
+			e := cmp.Or(at.excusePath(h, r.begunAt), agentIsOff.onlyIf(at.hadTrouble(lostAnswers, r.begunAt)),
+				cmp.Or(excuses...))
 			w.expectUnlessf(e, "healthy hosts answer", !slices.Contains(silent, h.name),
 				"%s at %s lacks %s: %v", command, at.name, h.name, r)
 		}

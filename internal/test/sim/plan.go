@@ -193,4 +193,5 @@ func (w *world) endFaults() {
 		time.Sleep(100 * time.Millisecond)
 	}
 	w.isRepairing = false
+	w.logf("all faults have ended")
 }

@@ -23,7 +23,6 @@ const (
 // the end of the last fault. Only the changes of a command that ends near the deadline get the healing time.
 func (s *step) recoverCluster() {
 	s.endFaults()
-	s.logf("all faults have ended")
 	begun := time.Now()
 	s.awaitHealing()
 	s.users.Wait()
@@ -37,8 +36,7 @@ func (s *step) recoverCluster() {
 		s.awaitPromise("revocations spread", s.healingTime(), agree)
 	}
 	for _, h := range s.membersWhere((*host).hasOpenSettings) {
-		err := s.reloadAgent(h)
-		s.expectf("reloads succeed", err == nil, "%v", err)
+		s.awaitPromise("reloads succeed", s.healingTime()-time.Since(begun), func() error { return s.reloadAgent(h) })
 	}
 	deadline := begun.Add(max(recoveryTime, time.Since(begun)+s.healingTime()))
 	await := func(check string, verify func() error) { s.awaitPromise(check, time.Until(deadline), verify) }

@@ -154,3 +154,17 @@ func (s *step) fireDuringClockJump() {
 		return nil
 	})
 }
+
+// correctSlowClock sets a clock so far back that the host rejects the certificates of all members. The host must accept
+// them again as soon as its clock is right.
+func (s *step) correctSlowClock() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[0]
+	p := h.beginTrouble(wrongClock)
+	h.ClockOffset = -49 * time.Hour
+	time.Sleep(time.Minute) // until just after the check of credentials
+	h.ClockOffset = 0
+	p.endPeriod()
+	time.Sleep(goodHealingTime)
+	s.awaitPromise("queries are answered", 0, func() error { return s.verifyQuery(h) })
+}

@@ -77,3 +77,19 @@ func (s *step) evictIssuer() {
 	s.mustGrow(s.enrollHost(s.members[0]))
 	s.recoverCluster()
 }
+
+// missEventOfEvictedClient lets a host miss an event that expires, and whose client is evicted. The members still have
+// that event, so `status` must not report it as lost.
+func (s *step) missEventOfEvictedClient() {
+	s.foundCluster(plainTraits(2, 1))
+	keeper := s.members[0]
+	s.fireWork(keeper, filter{}, waitDone)
+	s.switchOffOneOf(s.members[1:])
+	s.callAgent(s.ci, keeper, "event", "--ttl=10s", "unhandled")
+	s.fireWork(keeper, filter{}, waitNone)
+	s.evictIdentity(s.beginClientEviction(s.ci), keeper)
+	time.Sleep(detectionTime)
+	s.endFaults()
+	time.Sleep(recoveryTime) // a gap counts as a loss after a minute
+	s.recoverCluster()
+}

@@ -33,7 +33,8 @@ func (s *step) changeTagsOfOnlyPublicHost() {
 	h := s.members[0]
 	s.members[1].IsBehindNAT, s.members[2].IsBehindNAT, s.traits.hasNAT = true, true, true
 	time.Sleep(saveTime)
-	for range 3 {
+	for _, nextProtocol := range []uint8{0, 10, 10, 0} { // 1.10 compares no views
+		h.Protocol = nextProtocol
 		s.changeTagsOf(h)
 		s.awaitPromise("members are alive", goodHealingTime, s.verifyAllMembers)
 		h.killAgent()
@@ -76,13 +77,31 @@ func (s *step) cutOffHostBehindNAT() {
 func (s *step) missTagsBehindNAT() {
 	s.foundBehindNAT(6)
 	for _, h := range s.members[2:] {
-		time.Sleep(time.Minute)
-		s.cutOffDuring(h, func() {
-			s.changeTagsOf(s.members[1])
-			time.Sleep(3 * time.Second)
-		})
-		s.awaitHealing()
+		s.missTags(h)
 	}
+}
+
+// missTagsAmongOlderHosts is like missTagsBehindNAT for the only upgraded host, which cannot compare its view.
+func (s *step) missTagsAmongOlderHosts() {
+	s.foundBehindNAT(6)
+	time.Sleep(saveTime)
+	for _, h := range s.members[:5] {
+		h.stopAgent(syscall.SIGTERM)
+		h.Protocol = 10
+		h.startAgent()
+	}
+	for range 3 {
+		s.missTags(s.members[5])
+	}
+}
+
+func (s *step) missTags(h *host) {
+	time.Sleep(detectionTime)
+	s.cutOffDuring(h, func() {
+		s.changeTagsOf(s.members[1])
+		time.Sleep(3 * time.Second)
+	})
+	s.awaitHealing()
 }
 
 // removeEpochsWithNAT checks that a keeper removes old epochs, although it cannot dial one member. The operator takes
@@ -164,4 +183,25 @@ func (s *step) fireLargeEventBehindNAT() {
 			h.cutPower()
 		}
 	}
+}
+
+// findOnlyPublicHost cuts the only public host off from seven hosts behind NAT, which also lose each other and the next
+// epoch. Each must dial the right host among its failed members in time.
+func (s *step) findOnlyPublicHost() {
+	s.foundBehindNAT(maxMembers)
+	keeper, others := s.members[0], s.members[1:]
+	time.Sleep(saveTime)
+	p := s.beginPeriod(isolated, nil)
+	for _, h := range others {
+		h.isCutOff = true
+	}
+	s.applyNetworkRules()
+	time.Sleep(4 * time.Minute)
+	s.callAgent(s.admin, keeper, "keys", "rotate")
+	for _, h := range others {
+		h.isCutOff = false
+	}
+	s.applyNetworkRules()
+	p.endPeriod()
+	s.awaitHealing()
 }

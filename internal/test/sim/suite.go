@@ -65,6 +65,7 @@ func listStories() map[string]func(*step) {
 		"blackout-after-eviction":  (*step).cutPowerAfterEviction,
 		"eviction-in-a-rotation":   (*step).evictInRotation,
 		"eviction-without-keeper":  (*step).evictWithoutKeeper,
+		"evicted-event-expires":    (*step).missEventOfEvictedClient,
 		"issuer-is-evicted":        (*step).evictIssuer,
 		"rotation-by-age":          (*step).rotateByAge,
 		"renewal-is-stored":        (*step).restartAfterRenewal,
@@ -72,16 +73,20 @@ func listStories() map[string]func(*step) {
 		"first-keeper-is-stolen":   newWorstDayStory((*step).signTrustList),
 		"new-root-key":             newWorstDayStory((*step).replaceRootKey),
 
-		"outages-behind-nat":    (*step).repeatOutagesBehindNAT,
-		"payload-behind-nat":    (*step).fireLargeEventBehindNAT,
-		"event-and-clock-jump":  (*step).fireDuringClockJump,
-		"host-dies-in-its-step": (*step).cutPowerInStep,
-		"answer-is-lost":        (*step).loseAnswerToEvent,
-		"agent-without-keeper":  (*step).skipAgentWithoutKeeper,
-		"power-cut-after-event": (*step).cutPowerAfterAccepting,
-		"power-cut-after-boot":  (*step).cutPowerAfterFirstBoot,
-		"power-cut-in-query":    (*step).cutPowerInQuery,
-		"outcome-after-restore": (*step).askOutcomeAfterRestore,
+		"outages":                 (*step).repeatOutages,
+		"long-outage-behind-nat":  (*step).findOnlyPublicHost,
+		"outages-behind-nat":      (*step).repeatOutagesBehindNAT,
+		"payload-behind-nat":      (*step).fireLargeEventBehindNAT,
+		"slow-clock-is-corrected": (*step).correctSlowClock,
+		"tags-with-older-hosts":   (*step).missTagsAmongOlderHosts,
+		"event-and-clock-jump":    (*step).fireDuringClockJump,
+		"host-dies-in-its-step":   (*step).cutPowerInStep,
+		"answer-is-lost":          (*step).loseAnswerToEvent,
+		"agent-without-keeper":    (*step).skipAgentWithoutKeeper,
+		"power-cut-after-event":   (*step).cutPowerAfterAccepting,
+		"power-cut-after-boot":    (*step).cutPowerAfterFirstBoot,
+		"power-cut-in-query":      (*step).cutPowerInQuery,
+		"outcome-after-restore":   (*step).askOutcomeAfterRestore,
 
 		"older-release-comes-late":    (*step).deliverOlderReleaseLate,
 		"first-keeper-is-full":        (*step).rollBackWithFullKeeper,
@@ -98,7 +103,7 @@ func listStories() map[string]func(*step) {
 }
 
 // slowStories lists the stories that the flag -all adds to the fixed suite.
-var slowStories = []string{"many-names", "two-years"}
+var slowStories = []string{"long-outage-behind-nat", "many-names", "two-years"}
 
 func listStoryScenarios(hasAll bool) (all []scenario) {
 	for _, name := range slices.Sorted(maps.Keys(listStories())) {
