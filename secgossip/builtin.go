@@ -62,6 +62,8 @@ func (n *Node) answerBuiltinQueries(ctx context.Context) {
 // answerValueQuery reports which value of a name the node stores.
 func (n *Node) answerValueQuery(name []byte) ([]byte, error) {
 	progress := &secgossipv1.ValueProgress{Name: string(name)}
+	// The node has no handler whose order a rollout must guard. It still gets a step, because it may observe events.
+	progress.Rollout = &secgossipv1.RolloutFacts{SkipsOlderEvents: new(true)}
 	if v, ok := n.Value(string(name)); ok {
 		progress.Id, progress.State = hex.EncodeToString(v.ID[:]), "no handler"
 	}
