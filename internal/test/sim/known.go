@@ -9,20 +9,6 @@ import "slices"
 var knownFailures = map[string]string{
 	// An eviction spares a new client if the clock of its issuer was ahead, although within the tolerance.
 	"evict-with-skewed-keeper": "evicted clients are refused",
-	// `handlers outcome` reports no runs and no failure for a host that has lost its record of the event.
-	"outcome-after-restore": "results are true",
-	// A host runs an older release after a later release, if both are events.
-	"older-release-comes-late": "a rollback wins",
-	// The client tries no other agent if a keeper cannot store a value.
-	"first-keeper-is-full": "a rollback wins",
-	// A rollout restarts a healthy host while another host is broken.
-	"rollout-after-a-failure": "broken hosts go first",
-	// `status` ignores hosts whose release differs from the stored value.
-	"status-after-half-a-rollout": "status is true",
-	// `set --wait` omits a failure if its host has left.
-	"failed-host-leaves": "deploys report the truth",
-	// A wait continues for an evicted host.
-	"eviction-in-a-wait": "waits end with their answer",
 }
 
 // isKnownFailure reports whether a violation in a random run is the known failure of a story, and counts it. isSameCase

@@ -16,16 +16,19 @@ const (
 	stateNoHandler = "no handler"
 	stateOff       = "off"
 	stateNoAnswer  = "no answer"
+	stateUnknown   = "unknown"
 )
 
 // hostOutcome is an entry in the output of `handlers outcome`.
 type hostOutcome struct {
-	Node                                              string
+	Node, Verdict                                     string
 	Waiting, Runs, Failures, Dropped, Removed, Missed int
 }
 
 func (o hostOutcome) state() string {
 	switch {
+	case o.Verdict == stateUnknown:
+		return stateUnknown
 	case o.Waiting > 0:
 		return stateRunning
 	case o.Failures > 0:
@@ -93,10 +96,10 @@ func (w *world) checkResult(command string, e *event, h *host, state string, has
 	case stateNotRun:
 		isTrue = slices.Contains(facts, "") && (wasDisturbed || !e.isFor(h) || e.name == "ship")
 	case stateNoHandler:
-		isTrue = !hasHandler || w.isKnownFailure("outcome-after-restore", excuse == stateIsLost)
-		if excuse == stateIsLost { // an unknown result must not count as "no runs"
-			excuse = ""
-		}
+		isTrue = !hasHandler
+		excuse = "" // an unknown result must not count as "no runs"
+	case stateUnknown:
+		isTrue = !hasHandler || command != "handlers outcome"
 	}
 	w.expectUnlessf(excuse, "results are true", isTrue,
 		"%s reports %q for %d on %s, and the runs are %q", command, state, e.number, h.name, facts)

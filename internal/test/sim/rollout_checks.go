@@ -129,13 +129,11 @@ func (w *world) checkRollbackStays(r *release, run *releaseRun) {
 	if signedAt.IsZero() || h.releaseFilter != bothReleaseFilters {
 		return
 	}
-	isValueRun := r.way == bySet || r.way == byRollingSet && !r.isStep(run)
 	for _, later := range w.releases {
 		if later.begunAt.After(signedAt.Add(2 * w.traits.roundTrip)) {
 			e := cmp.Or(stateIsLost.onlyIf(h.hadTrouble(lostState, later.begunAt)), w.excuseOrder(r, later))
-			isTrue := !later.hasRun(h, stateDone) ||
-				w.isKnownFailure("older-release-comes-late", !isValueRun && later.way != bySet)
-			w.expectUnlessf(e, "a rollback wins", isTrue, "%s runs release %d after %d", h.name, r.number, later.number)
+			w.expectUnlessf(e, "a rollback wins", !later.hasRun(h, stateDone),
+				"%s runs release %d after %d", h.name, r.number, later.number)
 		}
 	}
 }

@@ -79,6 +79,7 @@ func listStories() map[string]func(*step) {
 		"payload-behind-nat":      (*step).fireLargeEventBehindNAT,
 		"slow-clock-is-corrected": (*step).correctSlowClock,
 		"tags-with-older-hosts":   (*step).missTagsAmongOlderHosts,
+		"return-behind-nat":       (*step).returnBehindNAT,
 		"event-and-clock-jump":    (*step).fireDuringClockJump,
 		"host-dies-in-its-step":   (*step).cutPowerInStep,
 		"answer-is-lost":          (*step).loseAnswerToEvent,
