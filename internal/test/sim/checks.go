@@ -24,11 +24,11 @@ var randomChecks = []string{
 	"outcomes count each run once", "waits report finished runs",
 
 	"values need a keeper", "values reach each host", "values find their handlers", "values run in order",
-	"only accepted values run", "completed values do not run again", "done values have succeeded",
-	"failed values have failed",
+	"only accepted values run", "completed values do not run again", "states of values are true",
 
 	rolloutsEndRight, "rollouts run once on each host", "stopped rollouts start nothing", "at most N hosts run a step",
-	"deploys report the truth", "a rollback wins", "the last release ends everywhere",
+	"deploys report the truth", "a rollback wins", "the last release ends everywhere", "broken hosts go first",
+	"steps need a handler", "waits end with their answer", "commands agree",
 
 	"the cluster heals in time", "members are alive", "members is true", "healthy hosts are listed as live",
 	"tags are true", "member events are true", "member events arrive", "invited hosts enroll", "late hosts join",
@@ -39,7 +39,7 @@ var randomChecks = []string{
 	"honest clients stay accepted", "honest hosts stay members", "one epoch is in use", "old epochs are removed",
 	"trust lists end all clients", "the root key is replaced",
 
-	"agents keep running", "agents stop", "reloads succeed", "files survive crashes",
+	"agents keep running", "agents stop", "files survive crashes",
 }
 
 // expectf applies a check. It records a violation unless isTrue.

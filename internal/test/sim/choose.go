@@ -22,7 +22,7 @@ func (s *search) chooseSeeds(candidates []int) error {
 	}
 	stories, seeds := listStoryScenarios(false), listScenarios(scenario{}, candidates, false)
 	s.reports = make(map[scenario]report)
-	err := s.runScenarios(slices.Concat(stories, seeds))
+	err := errors.Join(s.runScenarios(stories), s.runScenarios(seeds))
 	isReached := make(map[int]bool)
 	take := func(all ...scenario) (total int) {
 		for _, one := range all {

@@ -120,7 +120,7 @@ func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 
 // checkCommand checks that a command has given a result. Its step checks the content of that result.
 func (s *step) checkCommand(c *client, at *host, name string, r result) {
-	hasResult := r.code == 0 || r.stdout != "" && (r.code == exitFailed || r.code == exitSilent) ||
+	hasResult := r.code == 0 || r.stdout != "" && (r.code == exitFailed || r.code == exitSilent) && !isBrokenOff(r) ||
 		isRightfulError(name, r)
 	if e := c.excuseCommand(at, name, r); s.number > 0 {
 		s.expectUnlessf(e, commandsWork, hasResult, "%s at %s ended with %v", name, at.name, r)
@@ -133,6 +133,11 @@ func (s *step) checkCommand(c *client, at *host, name string, r result) {
 	}
 	s.expectUnlessf(e, "honest clients stay accepted", r.code != exitRefused,
 		"%s of %s at %s ended with %v", name, c.name, at.name, r)
+}
+
+// isBrokenOff reports whether an error has ended the wait for an event. The command still prints its table.
+func isBrokenOff(r result) bool {
+	return strings.Contains(r.stderr, "was fired, but its result is unknown")
 }
 
 // isRightfulError reports whether an error is the documented result of a command.

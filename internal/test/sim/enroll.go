@@ -115,7 +115,7 @@ func (m machine) writeFile(path, content string, mode fs.FileMode) {
 	})
 }
 
-// canGrow reports whether a step may add a host. A certificate from a wrong clock is useless, as the manual states.
+// canGrow reports whether a step may add a host. A certificate from a wrong clock is useless; see clockIsWrong.
 func (w *world) canGrow() bool {
 	return len(w.members) < min(maxMembers, w.traits.hosts+2) && !w.hadTrouble(wrongClock, time.Now())
 }

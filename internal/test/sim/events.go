@@ -76,11 +76,12 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 		Hosts              []hostState
 	}
 	if !r.decodeJSON(&report) {
-		e.isRefused = r.code == exitFailed && !strings.Contains(r.stderr, "may have been")
+		e.isRefused = r.code == exitFailed && !strings.Contains(r.stderr, "may have been") ||
+			wait == waitNone && r.code == exitRefused
 		return r
 	}
 	e.id, e.acceptedAt, e.confirmed = report.ID, time.Now(), report.Confirmed
-	hasFailedHosts := r.code == exitFailed && report.Hosts != nil
+	hasFailedHosts := r.code == exitFailed && report.Hosts != nil && !isBrokenOff(r)
 	if wait == waitNone || r.code != 0 && r.code != exitSilent && !hasFailedHosts { // the wait has broken off
 		return r
 	}

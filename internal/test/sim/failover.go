@@ -5,6 +5,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -50,6 +51,9 @@ func (s *step) deployRandomly(r *release) {
 		}
 	}
 	s.checkSignedOnce(s.deployRelease(c, at, r))
+	if r.report.Value == strconv.Itoa(r.number) {
+		s.checkCommandsAgree(r)
+	}
 }
 
 // checkSignedOnce checks that no host has run a release for two events or for two values.

@@ -5,6 +5,7 @@ package sim
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/test/sim/kernel"
@@ -64,6 +65,14 @@ func (h *host) excuseOutsider(since time.Time) excuse {
 	)
 }
 
+// excuseCertificate returns an excuse if the host may not have replaced the certificate from an evicted keeper yet.
+func (h *host) excuseCertificate(since time.Time) excuse {
+	tried := since.Add(-renewalPause)
+	return issuerEvicted.onlyIf(slices.ContainsFunc(h.world.hosts, func(k *host) bool {
+		return k.isKeeper && k.eviction != nil && (k.eviction.begunAt.After(tried) || h.excuseKeepers(tried) != "")
+	}))
+}
+
 // excuseKeepers returns an excuse unless the host has reached a healthy keeper.
 func (h *host) excuseKeepers(since time.Time) excuse {
 	isHealthy := func(keeper *host) bool { return h.excusePath(keeper, since) == "" }
@@ -91,6 +100,9 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 		e = cmp.Or(e, h.excuseAgent(since), agentIsOff.onlyIf(h.hadTrouble(lostAnswers, since)))
 		if r.code == exitRefused || c.eviction != nil {
 			e = cmp.Or(e, h.excuseRefusal(c, since))
+		}
+		if strings.Contains(r.stderr, "issued by a keeper that was revoked") {
+			e = cmp.Or(e, h.excuseCertificate(since))
 		}
 		switch name {
 		case "members", "status", "get", "handlers outcome":

@@ -9,6 +9,11 @@ import "slices"
 var knownFailures = map[string]string{
 	// An eviction spares a new client if the clock of its issuer was ahead, although within the tolerance.
 	"evict-with-skewed-keeper": "evicted clients are refused",
+	// A host that is restored during its step counts as "no handler", so the rollout continues and succeeds.
+	"restore-in-a-step": rolloutsEndRight,
+	// A host rejects an epoch from a time when all clocks were days behind. The keeper waits 20 s for that host before
+	// it replaces the epoch.
+	"rotation-with-slow-clocks": "the cluster heals in time",
 }
 
 // isKnownFailure reports whether a violation in a random run is the known failure of a story, and counts it. isSameCase

@@ -112,7 +112,7 @@ func (w *world) takeRandomSteps(only scenario) {
 	}
 }
 
-// takeLastRound adds a single outage or one of the worst days to some runs.
+// takeLastRound adds a single outage, a repeated rollout or one of the worst days to some runs.
 func (s *step) takeLastRound(lot int) {
 	switch {
 	case lot < 3:
@@ -125,6 +125,8 @@ func (s *step) takeLastRound(lot int) {
 		s.signTrustList()
 	case lot == 5:
 		s.replaceRootKey()
+	case lot == 6:
+		s.repairRollout()
 	default:
 		return
 	}

@@ -26,6 +26,9 @@ func (s *step) recoverCluster() {
 	begun := time.Now()
 	s.awaitHealing()
 	s.users.Wait()
+	if s.hadTrouble(wrongClock, begun.Add(-goodHealingTime)) {
+		time.Sleep(goodHealingTime - time.Since(begun)) // see excuseAgent
+	}
 	agree := func() error { return s.verifyAgreement(s.members) }
 	if slices.ContainsFunc(s.members, func(h *host) bool { return h.mayBeExpired }) {
 		s.awaitPromise("late hosts join", s.healingTime()+max(0, renewalPause-time.Since(begun)), agree)
@@ -36,7 +39,9 @@ func (s *step) recoverCluster() {
 		s.awaitPromise("revocations spread", s.healingTime(), agree)
 	}
 	for _, h := range s.membersWhere((*host).hasOpenSettings) {
-		s.awaitPromise("reloads succeed", s.healingTime()-time.Since(begun), func() error { return s.reloadAgent(h) })
+		s.awaitPromise("commands work without faults", s.healingTime()-time.Since(begun), func() error {
+			return s.reloadAgent(h)
+		})
 	}
 	deadline := begun.Add(max(recoveryTime, time.Since(begun)+s.healingTime()))
 	await := func(check string, verify func() error) { s.awaitPromise(check, time.Until(deadline), verify) }

@@ -38,6 +38,7 @@ type release struct {
 	duration    time.Duration
 
 	client           *client
+	agent            *host // may be anyAgent
 	begunAt, endedAt time.Time
 	result           result
 	report           rolloutReport
@@ -101,13 +102,16 @@ func (s *step) rollBackRandomly() {
 
 // deployRelease runs the command for a release, and checks its result.
 func (s *step) deployRelease(c *client, at *host, r *release) *release {
-	r.client, r.begunAt = c, time.Now()
+	r.client, r.agent, r.begunAt = c, at, time.Now()
+	unsettled := s.listUnsettled()
 	r.result = s.callAgent(c, at, r.arguments()...)
 	r.endedAt = time.Now()
 	r.result.decodeJSON(&r.report)
 	s.checkReportedStates(r)
+	s.checkWaitEnded(r)
 	if r.isRollout() {
-		s.checkRollout(r, at)
+		s.checkRollout(r)
+		s.checkChoiceOfHosts(r, unsettled)
 	}
 	return r
 }

@@ -98,6 +98,11 @@ func (h *host) isJustified(code string, at *host) bool {
 		return h.hadTrouble(weeksPass|wrongClock, now.Add(-missedEventTime))
 	case "events-lost":
 		return w.hadTrouble(weeksPass|wrongClock|lostState, now.Add(-missedEventTime))
+	case "not-joined":
+		return len(w.membersWhere(h.canReach)) == 1
+	case "member-certs-end", "cert-ends", "cert-expired", "epoch-overdue":
+		return h.mayBeExpired && h.hasTrouble(unreachable) ||
+			at.hasTrouble(isolated) && at.hadTrouble(weeksPass, at.knownAt)
 	case "udp-blocked", "udp-out-blocked":
 		return h.hasTrouble(isolated | impaired)
 	case "tcp-blocked":

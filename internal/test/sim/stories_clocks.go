@@ -168,3 +168,28 @@ func (s *step) correctSlowClock() {
 	time.Sleep(goodHealingTime)
 	s.awaitPromise("queries are answered", 0, func() error { return s.verifyQuery(h) })
 }
+
+// rotateWithClocksBehind lets the keeper rotate while all clocks are days behind, and a host cannot store the epoch.
+func (s *step) rotateWithClocksBehind() {
+	t := plainTraits(3, 1)
+	t.isAged = true
+	s.foundCluster(t)
+	keeper, full := s.members[0], s.members[2]
+	_, before := keeper.listEpochs()
+	clocks, disk := s.beginPeriod(wrongClock, nil), full.beginTrouble(fullDisk)
+	full.Disk.IsFull = true
+	setClocks(s.allMachines(), -49*time.Hour)
+	s.awaitPromise("epochs from the future are replaced", recoveryTime, func() error {
+		if _, primary := keeper.listEpochs(); primary == before {
+			return fmt.Errorf("%s uses %v", keeper.name, primary)
+		}
+		return nil
+	})
+	setClocks(s.allMachines(), 0)
+	full.killAgent()
+	full.Disk.IsFull = false
+	full.startAgent()
+	clocks.endPeriod()
+	disk.endPeriod()
+	s.awaitHealing()
+}

@@ -206,19 +206,21 @@ func (s *step) findOnlyPublicHost() {
 	s.awaitHealing()
 }
 
-// returnBehindNAT restarts a host behind NAT that another such host has declared dead. The public host has restarted
-// too, so no push/pull shows the new run that it needs a higher incarnation.
+// returnBehindNAT restarts a host behind NAT that another such host lists as failed or left. The public host
+// restarts too, so no push/pull shows the new run that it needs a higher incarnation.
 func (s *step) returnBehindNAT() {
 	s.foundBehindNAT(3)
 	public, h := s.members[0], s.members[2]
-	time.Sleep(saveTime)
-	h.cutPower()
-	for tries := 0; s.members[1].memberEvents[h.name] != "member-failed" && tries < 90; tries++ {
-		time.Sleep(time.Second)
+	for _, end := range []func(){h.cutPower, func() { h.stopAgent(syscall.SIGINT) }} {
+		time.Sleep(saveTime)
+		end()
+		for tries := 0; isAliveAfter(s.members[1].memberEvents[h.name]) && tries < 90; tries++ {
+			time.Sleep(time.Second)
+		}
+		time.Sleep(2 * time.Second)
+		public.killAgent()
+		public.startAgent()
+		h.startAgent()
+		s.awaitHealing()
 	}
-	time.Sleep(2 * time.Second)
-	public.killAgent()
-	public.startAgent()
-	h.startAgent()
-	s.awaitHealing()
 }

@@ -111,12 +111,12 @@ func (w *world) checkProgress(command string, at *host, v *value, report valueRe
 		isComplete := func(s settings) bool { return h.hasCompleted(s, v, release) }
 		switch settings := h.settings.valuesSince(r.begunAt); s.State {
 		case stateDone:
-			w.expectf("done values have succeeded", slices.ContainsFunc(settings, isComplete),
+			w.expectf("states of values are true", slices.ContainsFunc(settings, isComplete),
 				"%s reports %s %d as done on %s, with the handlers %+v", command, v.name, release, h.name, settings)
 		case stateFailed:
 			isFailed := func(r *run) bool { return r.value == v && r.state != stateDone }
 			w.expectUnlessf(runIsRepeated.onlyIf(h.hadTrouble(down, v.changes[release].begunAt)),
-				"failed values have failed", slices.ContainsFunc(h.started, isFailed), "%s: %v", command, r)
+				"states of values are true", slices.ContainsFunc(h.started, isFailed), "%s: %v", command, r)
 		case stateOff, stateNoAnswer:
 			silent = append(silent, h.name)
 		}

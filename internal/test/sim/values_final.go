@@ -29,7 +29,7 @@ func (w *world) listCandidates(v *value) (releases []int) {
 	return append(releases, -1)
 }
 
-// canLose reports whether all hosts that have stored a release may have been evicted or wiped.
+// canLose reports whether all hosts that have stored a release may have been evicted or wiped; see stateIsLost.
 func (w *world) canLose(v *value, release int) bool {
 	since := v.changes[release].begunAt
 	isLost := func(h *host) bool {
