@@ -26,14 +26,12 @@ const (
 // IsOK reports whether the host has finished the event without a failure. A host without a handler counts as finished.
 func (r HostResult) IsOK() bool { return r.State == StateDone || r.State == StateNoHandler }
 
-// Verdict is the judgement on a host that all commands share. It has these fields and this method:
+// Verdict is the judgement on a host that all commands share. It has these fields:
 //
 //	State          the exact state; its numbers may change between releases
 //	Label  string  "done", "failed", "running", "out of sync" or another word of the JSON field "verdict"
 //	Text   string  for a value, the input of the active or the latest run
 //	Reason string  why that run has failed or will not happen, if that is known
-//
-//	IsUnsettled() bool  the latest run has failed or has not ended
 type Verdict = verdict.Host
 
 // judgedResult is a HostResult with its exact state.

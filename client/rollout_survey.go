@@ -34,7 +34,7 @@ const maxSurveyAge = 250 * time.Millisecond
 func (r *rollout) chooseNextHosts() []string {
 	var unsettled, others []string
 	for _, node := range r.listHosts(verdict.NotStarted) {
-		if verdict.OfValue(r.answers[node], r.present).IsUnsettled() {
+		if verdict.IsUnsettled(r.answers[node], r.present) {
 			unsettled = append(unsettled, node)
 		} else {
 			others = append(others, node)

@@ -23,6 +23,9 @@ type handlerWait struct {
 	downHosts  map[string]bool
 	unanswered map[string]bool // hosts that gave no valid answer to a query
 
+	// changeCounts counts the reported changes of each host. The first report is only its initial state.
+	changeCounts map[string]int
+
 	// programs holds the hosts that may be Go programs with an older library. It is nil until the members were listed.
 	programs map[string]bool
 }
@@ -31,7 +34,7 @@ type handlerWait struct {
 func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 	tracker := &handlerWait{
 		eventWait: w, id: id, doubtful: make(map[string]bool), lostRuns: make(map[string]bool),
-		downHosts: make(map[string]bool), unanswered: make(map[string]bool),
+		downHosts: make(map[string]bool), unanswered: make(map[string]bool), changeCounts: make(map[string]int),
 	}
 	agent := waitAgent{conversation: w.conversation, event: id}
 	err := w.repeatIfAllowed(ctx, func() (bool, error) {
@@ -110,7 +113,7 @@ func (w *handlerWait) noteCounts(node string, counts outcome.Outcome) {
 		result.state = verdict.NoHandler
 	case !before.state.IsPending():
 		result = before
-	case before.runs > 0:
+	case before.runs > 0, w.changeCounts[node] > 1: // also a host that was restored from a backup
 		result = judgedResult{node, verdict.Interrupted, before.runs, before.failures}
 	default:
 		w.lostRuns[node] = true
@@ -136,6 +139,9 @@ func (w *handlerWait) NoteUnanswered(ctx context.Context, node string, isReached
 
 // NoteChange implements await.Tracker. A host that is down stays pending, because it may return with its result.
 func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
+	for _, name := range slices.Concat(c.Started, c.Absent) {
+		w.changeCounts[name]++
+	}
 	for _, name := range c.Gone {
 		w.giveUp(name, verdict.Gone)
 	}

@@ -6,16 +6,19 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
+
+// maxUnknownHosts limits the names in the note about hosts without a record. The table has all these hosts.
+const maxUnknownHosts = 16
 
 func newOutcomeCmd(e *env) *cobra.Command {
 	var wait bool
@@ -43,7 +46,7 @@ func newOutcomeCmd(e *env) *cobra.Command {
 func (e *env) showOutcome(ctx context.Context, s *session.Session, id outcome.ID, wait bool) error {
 	view, err := cluster.AwaitOutcome(ctx, s, id, wait)
 	if err != nil && (ctx.Err() == nil || view.States == nil) {
-		return s.ExplainStreamEnd(err)
+		return cmp.Or(ctx.Err(), s.ExplainStreamEnd(err))
 	}
 	switch unknown := verdict.ListHosts(view.States, verdict.NoRecord); {
 	case len(unknown) == len(view.Hosts):
@@ -51,7 +54,7 @@ func (e *env) showOutcome(ctx context.Context, s *session.Session, id outcome.ID
 			"coalesced, or no handler matches it")
 	case len(unknown) > 0:
 		e.warn(fmt.Sprintf("the result on %s is unknown: no handler has matched, or the host never had the event or "+
-			"has lost its record", term.SafeText(strings.Join(unknown, ", "))))
+			"has lost its record", term.SafeText(console.ListSomeHosts(unknown, maxUnknownHosts))))
 	}
 	err = e.printResult(view, func(w io.Writer) { term.WriteTable(w, outcomeRows(view.Hosts)) })
 	about := verdict.Subject{ID: hex.EncodeToString(id[:])}

@@ -83,7 +83,7 @@ func (e *env) fireRolling(ctx context.Context, s *session.Session, req rpcauth.E
 		err = nil // the rollout has not stopped
 	}
 	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
-		return s.ExplainCallError(err)
+		return cmp.Or(ctx.Err(), s.ExplainCallError(err))
 	}
 	view, results := rolledEventView{IsStopped: err != nil, Hosts: []rolledHostView{}}, []client.HostResult(nil)
 	for _, h := range rollout.Hosts {
@@ -109,7 +109,17 @@ func (e *env) fireRolling(ctx context.Context, s *session.Session, req rpcauth.E
 	case len(results) == 0:
 		return noTargetError()
 	}
-	return cmp.Or(offHostsError(rollout), resultError("", statesOfRollout(rollout)))
+	if err := offHostsError(rollout); err != nil {
+		return err
+	}
+	return dropHintIf(e.explainUnhandledName(ctx, s, req.Name, rollout), resultError("", statesOfRollout(rollout)))
+}
+
+// explainUnhandledName prints the likely mistake if no live host of a rollout has a handler. It reports whether it did.
+func (e *env) explainUnhandledName(ctx context.Context, s *session.Session, name string, r client.Rollout) bool {
+	states := statesOfRollout(r)
+	without, off := verdict.ListHosts(states, verdict.NoHandler), verdict.ListHosts(states, verdict.Off)
+	return len(without)+len(off) == len(states) && e.explainMissingHandlers(ctx, s, name, len(without), without)
 }
 
 // offHostsError returns the error for the hosts that are off at the end of a complete `event --rolling`, or nil.
@@ -149,7 +159,7 @@ func (e *env) setRolling(ctx context.Context, s *session.Session, req rpcauth.Va
 		return s.SetRolling(ctx, req.Name, req.Text, options)
 	})
 	if err != nil {
-		if hasSteps(rollout) || errors.Is(err, client.ErrRolloutStopped) {
+		if hasSteps(rollout) || session.IsAnyOf(err, client.ErrRolloutStopped, verdict.ErrNoHandler) {
 			if err := e.printStoppedRollout(context.WithoutCancel(ctx), s, req, rollout); err != nil {
 				return err
 			}
@@ -158,7 +168,8 @@ func (e *env) setRolling(ctx context.Context, s *session.Session, req rpcauth.Va
 			return problem.New(err, "to finish, run the command again; {}",
 				problem.Join("\n", printer.listRollbackHints(rollout)...))
 		}
-		return printer.explainSetError(s.ExplainStreamEnd(err), rollout)
+		isExplained := errors.Is(err, verdict.ErrNoHandler) && e.explainUnhandledName(ctx, s, req.Name, rollout)
+		return cmp.Or(ctx.Err(), dropHintIf(isExplained, printer.explainSetError(s.ExplainStreamEnd(err), rollout)))
 	}
 	e.recordChange("the value of %s was changed", req.Name)
 	view := newValueView(rollout.Value)

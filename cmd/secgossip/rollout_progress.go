@@ -96,7 +96,7 @@ func (p *rolloutPrinter) showNotice(node string, notice client.Notice) {
 func (p *rolloutPrinter) noteStep(nodes []string, answers map[string]*secgossipv1.ValueProgress) {
 	p.stepBegunAt = time.Now()
 	for _, node := range nodes {
-		p.wasUnsettled[node] = verdict.OfValue(answers[node], nil).IsUnsettled()
+		p.wasUnsettled[node] = verdict.IsUnsettled(answers[node], nil)
 		p.eventHosts[node] = answers[node] == nil || verdict.LacksValueHandler(answers[node])
 	}
 	if p.isForValue {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -45,5 +46,17 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 			}
 			runner.Close()
 		})
+	}
+}
+
+func TestEventWhoseHandlersHadBegunIsNotMissed(t *testing.T) {
+	for before, want := range map[outcome.Outcome]bool{
+		{}: true, {WaitingCount: 1}: true, {WaitingCount: 1, HasBegun: true}: false, {Runs: 1}: false,
+	} {
+		r, e := newRunnerClient(nil), secgossip.Event{Name: "deploy"}
+		r.outcomes.Change(e.ID, func(o *outcome.Outcome) { *o = before })
+		if got := r.noteMissed(e); got != want || (r.outcomes.Lookup(e.ID) != before) != want {
+			t.Errorf("%+v: got missed=%t and %+v, want missed=%t", before, got, r.outcomes.Lookup(e.ID), want)
+		}
 	}
 }

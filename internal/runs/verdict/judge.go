@@ -119,6 +119,16 @@ func findActiveRun(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) (tex
 	return nil, p.GetState() == WordDone && p.GetReason() != ""
 }
 
+// IsUnsettled reports whether the latest run for a name has failed, is active or is queued. Such a host may be out of
+// service, now or soon. The arguments are those of OfValue.
+func IsUnsettled(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) bool {
+	host, facts := OfValue(p, stored), p.GetRollout()
+	hasOpenEvent := stored != nil && facts.GetEventLtime() > stored.GetNumber() && !facts.GetLacksEventFilter() &&
+		host.Text != "" && host.Text != string(facts.GetEventText())
+	return hasOpenEvent || host.Label == WordFailed || host.Label == WordRunning ||
+		p.GetState() == WordFailed || p.GetState() == WordRunning
+}
+
 // OfSilence returns the state of a host that has not answered about a value. listed is the view of the client's agent.
 func OfSilence(node string, listed *secgossipv1.ListValuesResponse) State {
 	switch {

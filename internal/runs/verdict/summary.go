@@ -12,6 +12,9 @@ import (
 // ErrNoTarget is returned if the filters of an event or a query select no host.
 var ErrNoTarget = errors.New("no host matches the filters")
 
+// ErrNoHandler is returned if a rollout stores no value, because no host has run a handler.
+var ErrNoHandler = errors.New("no live host has a handler for this name: nothing was changed")
+
 // Command is a command whose exit code depends on the states of hosts.
 type Command int
 

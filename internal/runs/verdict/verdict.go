@@ -41,11 +41,6 @@ type Host struct {
 // OfState returns the verdict for a state without further details.
 func OfState(s State) Host { return Host{State: s, Label: table[s].label, Reason: table[s].reason} }
 
-// IsUnsettled reports whether the latest run has failed or has not ended. Such a host may be out of service.
-func (h Host) IsUnsettled() bool {
-	return h.Label == WordFailed || h.Label == WordRunning || h.State == Queued
-}
-
 // Word returns the state in the tables and the JSON of event, set and get. Several states may share a word.
 func (s State) Word() string { return table[s].word }
 

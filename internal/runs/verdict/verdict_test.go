@@ -89,3 +89,23 @@ func TestTextOfAValueIsNoTemplate(t *testing.T) {
 		t.Errorf("got %q and %q, want the unchanged texts", got.Text, got.Hint)
 	}
 }
+
+func TestHostIsUnsettledUntilItsLatestRunHasSucceeded(t *testing.T) {
+	v1, v2 := []byte("v1"), []byte("v2")
+	eventAt := func(ltime uint64) *secgossipv1.RolloutFacts {
+		return &secgossipv1.RolloutFacts{EventLtime: ltime, EventText: v2}
+	}
+	for answer, want := range map[*secgossipv1.ValueProgress]bool{
+		{State: "done", CompletedText: v1, Rollout: eventAt(9)}:  false,
+		{State: "done", CompletedText: v2, Rollout: eventAt(11)}: false,
+		{State: "done", CompletedText: v1, Rollout: eventAt(11)}: true,
+		{State: "done", CompletedText: v1, Active: new(true)}:    true,
+		{State: "done", Failure: "exit code 1"}:                  true,
+		{State: "failed"}:                                        true,
+		{State: "running", Reason: "waits"}:                      true,
+	} {
+		if answer.Id = "1"; IsUnsettled(answer, &secgossipv1.Value{Id: "1", Text: v1, Number: 10}) != want {
+			t.Errorf("%v: got %t, want %t", answer, !want, want)
+		}
+	}
+}

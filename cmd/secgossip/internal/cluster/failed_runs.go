@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -68,6 +69,9 @@ func failingHosts(h Health) (hosts []string, problems string) {
 			continue
 		}
 		problems += warning.Description + "\n"
+		if warning.Code == problem.ValueReplaced.Code {
+			continue // the finished hosts of a rollout must not displace the failed host
+		}
 		if len(warning.Nodes) == 0 {
 			hosts = append(hosts, h.Node)
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -34,5 +35,15 @@ func TestOutcomesDetermineTheExitCode(t *testing.T) {
 		if code != test.code || !strings.Contains(text, test.text) {
 			t.Errorf("%s: got %d, %q, want %d, %q", test.what, code, text, test.code, test.text)
 		}
+	}
+}
+
+func TestHostThatLeavesDuringAWaitIsNoSuccess(t *testing.T) {
+	var view Outcome
+	view.update([]HostOutcome{{Node: "a", Runs: 1, Failures: 1}, {Node: "b", WaitingCount: 1}}, nil)
+	view.update(nil, nil)
+	want := map[string]verdict.State{"a": verdict.Failed, "b": verdict.Gone}
+	if !maps.Equal(view.States, want) {
+		t.Errorf("got %v, want %v", view.States, want)
 	}
 }

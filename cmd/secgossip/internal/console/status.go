@@ -67,6 +67,6 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 // a group can lose hundreds in a day.
 func VanishedText(names []string) string {
 	const most = 8
-	list := listSomeHosts(lists.Convert(names, term.SafeText), most)
+	list := ListSomeHosts(lists.Convert(names, term.SafeText), most)
 	return "these temporary hosts have vanished, and are no longer expected: " + list
 }

@@ -50,7 +50,7 @@ func (p TopPage) valueLines() []string {
 }
 
 func describeGroup(g activity.Group) string {
-	text, nodes := term.Shorten(g.Text, maxCellWidth), listSomeHosts(g.Nodes, maxNamedHosts)
+	text, nodes := term.Shorten(g.Text, maxCellWidth), ListSomeHosts(g.Nodes, maxNamedHosts)
 	switch g.State {
 	case activity.Failed:
 		return fmt.Sprintf("%s FAILED on %s", text, nodes)
@@ -106,10 +106,10 @@ func (p TopPage) changeLines(limit int) []string {
 func outcomeText(c activity.Change) string {
 	var parts []string
 	if nodes := c.Nodes(activity.Failed); len(nodes) > 0 {
-		parts = append(parts, "FAILED on "+listSomeHosts(nodes, maxNamedHosts))
+		parts = append(parts, "FAILED on "+ListSomeHosts(nodes, maxNamedHosts))
 	}
 	if nodes := c.Nodes(activity.Repaired); len(nodes) > 0 {
-		parts = append(parts, "failed on "+listSomeHosts(nodes, maxNamedHosts)+" (repaired)")
+		parts = append(parts, "failed on "+ListSomeHosts(nodes, maxNamedHosts)+" (repaired)")
 	}
 	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
 		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
@@ -125,8 +125,8 @@ func outcomeText(c activity.Change) string {
 	return "[" + strings.Join(parts, ", ") + "] "
 }
 
-// listSomeHosts names at most limit hosts, and counts the other hosts.
-func listSomeHosts(nodes []string, limit int) string {
+// ListSomeHosts names at most limit hosts, and counts the other hosts.
+func ListSomeHosts(nodes []string, limit int) string {
 	text := strings.Join(nodes[:min(len(nodes), limit)], ", ")
 	if more := len(nodes) - limit; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
