@@ -9,8 +9,8 @@ import "slices"
 var knownFailures = map[string]string{
 	// An eviction spares a new client if the clock of its issuer was ahead, although within the tolerance.
 	"evict-with-skewed-keeper": "evicted clients are refused",
-	// A host that is restored during its step counts as "no handler", so the rollout continues and succeeds.
-	"restore-in-a-step": rolloutsEndRight,
+	// A host that is restored before it has reported the start of its step counts as "no handler".
+	"restore-as-a-step-begins": rolloutsEndRight,
 	// A host rejects an epoch from a time when all clocks were days behind. The keeper waits 20 s for that host before
 	// it replaces the epoch.
 	"rotation-with-slow-clocks": "the cluster heals in time",

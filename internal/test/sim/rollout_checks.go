@@ -13,9 +13,10 @@ import (
 // fault may stop the rollout, and each healthy host must have run the release once.
 func (w *world) checkRollout(r *release) {
 	e := r.client.excuseCommand(r.agent, r.arguments()[0], r.result)
-	isOpen := func(run *releaseRun) bool { return r.isStep(run) && !r.hasRun(run.host, stateDone) }
 	isSkipped := func(run *releaseRun) bool {
-		return isOpen(run) && !w.isKnownFailure("restore-in-a-step", run.host.hadTrouble(wiped, run.startedAt))
+		wasWipedEarly := run.host.hadTrouble(wiped, run.startedAt) && r.reportedState(run.host) == stateNoHandler
+		return r.isStep(run) && !r.hasRun(run.host, stateDone) &&
+			!w.isKnownFailure("restore-as-a-step-begins", wasWipedEarly)
 	}
 	isComplete := !r.report.Stopped && len(r.report.Hosts) > 0 && (r.result.code == 0 || r.result.code == exitSilent)
 	if isComplete {

@@ -92,13 +92,14 @@ func (s *step) evictDuringWait() {
 }
 
 // restoreInStep replaces the disk of a host during its step. The rollout must stop, because the result is unknown.
-func (s *step) restoreInStep() {
+func (s *step) restoreInStep(delay time.Duration) {
 	s.foundCluster(plainTraits(2, 1))
 	h, r := s.members[1], s.newRelease(byRollingEvent, 1)
 	b := &backup{archive: h.mustRun(passphrase, "backup", "-", "--passphrase-file", "-"), madeAt: time.Now()}
 	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
 	h.awaitNextRun()
-	time.Sleep(r.duration / 2)
+	time.Sleep(delay)
 	s.restoreBackup(h, b)
 	s.users.Wait()
+	s.expectf(rolloutsEndRight, r.report.Stopped, "got %v, want a stop", r.result)
 }

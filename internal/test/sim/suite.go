@@ -5,6 +5,7 @@ package sim
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // listStories returns fixed sequences of steps. They use the same checks as random steps. A change of the product or of
@@ -80,7 +81,8 @@ func listStories() map[string]func(*step) {
 		"slow-clock-is-corrected":   (*step).correctSlowClock,
 		"tags-with-older-hosts":     (*step).missTagsAmongOlderHosts,
 		"return-behind-nat":         (*step).returnBehindNAT,
-		"restore-in-a-step":         (*step).restoreInStep,
+		"restore-in-a-step":         func(s *step) { s.restoreInStep(time.Second / 2) },
+		"restore-as-a-step-begins":  func(s *step) { s.restoreInStep(0) },
 		"rotation-with-slow-clocks": (*step).rotateWithClocksBehind,
 		"event-and-clock-jump":      (*step).fireDuringClockJump,
 		"host-dies-in-its-step":     (*step).cutPowerInStep,
