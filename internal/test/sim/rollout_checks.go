@@ -30,8 +30,9 @@ func (w *world) checkRollout(r *release) {
 	hasFailed := r.hasRun(r.failingHost, stateFailed) && r.reportedState(r.failingHost) == stateFailed
 	isOvertaken := w.mayBeOvertaken(r) && strings.Contains(r.result.stderr, "another client")
 	if hasFailed || isOvertaken {
-		isStored := r.report.Value == strconv.Itoa(r.number) // the other client came after the last step
-		w.expectf(rolloutsEndRight, (r.report.Stopped || isOvertaken && isStored) && r.result.code == exitFailed,
+		// After the last step, the value may be replaced, or may fail on a host that has just returned.
+		isPastSteps := r.report.Value == strconv.Itoa(r.number) && !slices.ContainsFunc(r.runs, isSkipped)
+		w.expectf(rolloutsEndRight, (r.report.Stopped || isPastSteps) && r.result.code == exitFailed,
 			"got %v, want a stop", r.result)
 		return
 	}
