@@ -3,6 +3,7 @@ package homedir
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -41,8 +42,6 @@ type packedFile struct {
 const (
 	packedFormat = 1
 	packedBlock  = "SECGOSSIP PRIVATE HOME"
-	packedBegin  = "-----BEGIN " + packedBlock + "-----"
-	packedEnd    = "-----END " + packedBlock + "-----"
 
 	// MaxPacked is the maximum size of the text form in bytes. A packed keeper has about 37 KB. The limit
 	// leaves room for two copies of the largest trust lists: the node's and the client's.
@@ -55,6 +54,12 @@ const (
 // packedNamePattern matches the names of identity files. It matches no settings, handlers, state or root key.
 var packedNamePattern = pattern.New(
 	`^(bundle\.pem|trust-lists\.pem|(node|client|client/state)/[a-z][a-z0-9.-]{0,63})$`)
+
+// CI systems change or forbid the white space in a secret, so the text form does not depend on it.
+var (
+	packedBegin = pattern.New(`-----BEGIN\s*SECGOSSIP\s*PRIVATE\s*HOME-----`)
+	packedEnd   = pattern.New(`-----END\s*SECGOSSIP\s*PRIVATE\s*HOME-----`)
+)
 
 // ErrCutOff is returned if the text of a packed home is truncated.
 var ErrCutOff = fmt.Errorf("the identity in the input is %w: it was cut off", keyring.ErrDamaged)
@@ -109,35 +114,39 @@ func (p *Packed) Encode() ([]byte, error) {
 }
 
 // HasPacked reports whether text contains the beginning of a packed home.
-func HasPacked(text []byte) bool { return bytes.Contains(text, []byte(packedBegin)) }
+func HasPacked(text []byte) bool { return packedBegin().Match(text) }
 
 // ParsePacked parses the first packed home in text, and ignores the text around it. It returns ErrCutOff if
 // the end of the home is missing, so that the caller can read more input. It checks the names of the files,
 // but not their contents.
 func ParsePacked(text []byte) (*Packed, error) {
-	begin := bytes.Index(text, []byte(packedBegin))
-	text = text[max(begin, 0):]
-	end := bytes.Index(text[:min(len(text), MaxPacked)], []byte(packedEnd))
+	begin := packedBegin().FindIndex(text)
+	if begin != nil {
+		text = text[begin[1]:]
+	}
+	end := packedEnd().FindIndex(text[:min(len(text), MaxPacked)])
 	switch {
-	case end < 0 && len(text) >= MaxPacked:
+	case end == nil && len(text) >= MaxPacked:
 		return nil, fmt.Errorf("the identity in the input: %w: %d bytes are allowed", keyring.ErrTooLarge, MaxPacked)
-	case end < 0 || begin < 0:
+	case end == nil || begin == nil:
 		return nil, ErrCutOff
 	}
 	damaged := func(reason string) error {
 		return fmt.Errorf("the identity in the input is %w: %s", keyring.ErrDamaged, reason)
 	}
-	block, _ := pem.Decode(text[:end+len(packedEnd)])
-	if block == nil || len(block.Bytes) < sha256.Size {
+	encoded := bytes.Join(bytes.Fields(text[:end[0]]), nil)
+	defer clear(encoded)
+	content, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	defer clear(content)
+	if err != nil || len(content) < sha256.Size {
 		return nil, damaged("a part is missing or was changed")
 	}
-	defer clear(block.Bytes)
-	body, sum := block.Bytes[:len(block.Bytes)-sha256.Size], block.Bytes[len(block.Bytes)-sha256.Size:]
+	body, sum := content[:len(content)-sha256.Size], content[len(content)-sha256.Size:]
 	if sha256.Sum256(body) != [sha256.Size]byte(sum) {
 		return nil, damaged("a part is missing or was changed")
 	}
 	p := new(Packed)
-	err := json.Unmarshal(body, p)
+	err = json.Unmarshal(body, p)
 	switch {
 	case p.Format > packedFormat:
 		return nil, fmt.Errorf("the identity in the input was %w", keyring.ErrNewer)

@@ -67,6 +67,20 @@ func TestPackedTextSurvivesOtherPrograms(t *testing.T) {
 	}
 }
 
+func TestPackedTextSurvivesAnyChangeOfWhiteSpace(t *testing.T) {
+	random, spaces := rand.New(rand.NewPCG(3, 4)), []string{"", " ", "\r\n", "\r", "\n\t "}
+	for size := range 200 {
+		want, input := packedFile{Name: fileNodeCert, Content: make([]byte, size)}, ""
+		for word := range strings.FieldsSeq(string(encodePacked(t, want))) {
+			input += word + spaces[random.IntN(1+size%len(spaces))]
+		}
+		p, err := ParsePacked([]byte(input))
+		if err != nil || !HasPacked([]byte(input)) || !reflect.DeepEqual(p.Files, []packedFile{want}) {
+			t.Fatalf("%q: got %v (%v), want the file", input, p, err)
+		}
+	}
+}
+
 func TestCutOrChangedTextIsRefused(t *testing.T) {
 	text := bytes.TrimSpace(encodePacked(t, packedFile{Name: fileUnlock, Content: make([]byte, 300)}))
 	for size := range text {
@@ -83,7 +97,7 @@ func TestCutOrChangedTextIsRefused(t *testing.T) {
 			t.Fatalf("%s: got %v, want an error", changed, got)
 		}
 	}
-	endless := append([]byte(packedBegin), make([]byte, MaxPacked)...)
+	endless := append([]byte("-----BEGIN "+packedBlock+"-----"), make([]byte, MaxPacked)...)
 	if _, err := ParsePacked(endless); !errors.Is(err, keyring.ErrTooLarge) {
 		t.Errorf("endless input: got %v, want %v", err, keyring.ErrTooLarge)
 	}
