@@ -57,8 +57,8 @@ func enrollHome(ctx context.Context, home homedir.Home, text, node string) (*enr
 	case node != "":
 		return nil, errors.New("this invitation already contains a name: pass no node name")
 	}
-	hasNode := home.HasNodeAlone()
-	return home.Redeem(ctx, invitation, name, nil, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {
+	hasNode, options := home.HasNodeAlone(), homedir.RedeemOptions{Name: name}
+	return home.Redeem(ctx, invitation, options, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {
 		if got.Identity.Kind == pki.KindClient && !hasNode && len(got.Join) == 1 {
 			issued.RPCAddr = got.Keeper + "@" + got.Join[0]
 		}

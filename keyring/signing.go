@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync/atomic"
 )
 
 // SigningKey is an Ed25519 private key held in locked memory. It implements
@@ -16,10 +17,29 @@ type SigningKey struct {
 	redactor
 	memory    lockedBuffer // seed || public key, the format of crypto/ed25519
 	publicKey ed25519.PublicKey
+	external  *externalKey // replaces memory if it is not nil
+}
+
+// externalKey is a key that another program holds.
+type externalKey struct {
+	crypto.Signer
+	isDestroyed atomic.Bool
 }
 
 // NewSigningKey generates a random key. The error is ErrLockedMemory.
 func NewSigningKey() (*SigningKey, error) { return newSigningKey(fillRandom) }
+
+// ExternalSigningKey returns a key that signs through signer, such as a key in ssh-agent. The key cannot be stored.
+// The error is ErrForeign unless signer has an Ed25519 key.
+func ExternalSigningKey(signer crypto.Signer) (*SigningKey, error) {
+	public, ok := signer.Public().(ed25519.PublicKey)
+	if !ok {
+		return nil, ErrForeign
+	}
+	k := &SigningKey{publicKey: public, external: &externalKey{Signer: signer}}
+	k.text = fingerprint("secgossip/1 signing key", public)
+	return k, nil
+}
 
 func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 	memory, err := newLocked(ed25519.PrivateKeySize)
@@ -55,6 +75,9 @@ func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) (
 	if opts != nil && opts != crypto.Hash(0) {
 		return nil, errors.New("signing: only plain Ed25519 is supported")
 	}
+	if k.external != nil && !k.external.isDestroyed.Load() {
+		return k.external.Sign(nil, message, crypto.Hash(0))
+	}
 	signature := make([]byte, ed25519.SignatureSize)
 	err := k.memory.useLockedBytes(func(raw []byte) error {
 		withErasure(func() {
@@ -80,6 +103,9 @@ func (k *SigningKey) Fingerprint() string { return k.String() }
 func (k *SigningKey) Destroy() {
 	if k != nil {
 		k.memory.wipeAndFree()
+		if k.external != nil {
+			k.external.isDestroyed.Store(true)
+		}
 	}
 }
 

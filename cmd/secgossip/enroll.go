@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/sshagent"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
@@ -29,6 +31,7 @@ type enrollFlags struct {
 	agent  agentSetup
 	first  settings.InitialConfig // the validated settings from agent
 	node   string
+	sshKey string
 	unlock homedir.Unlock
 }
 
@@ -47,16 +50,25 @@ func newEnrollCmd(e *env) *cobra.Command {
 			if err := flags.agent.checkStartable(home); err != nil {
 				return err
 			}
+			sshKey, err := openSSHKey(home, flags.sshKey)
+			if err != nil {
+				return err
+			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			input, err := e.readEnrollInput(ctx, home)
 			if err != nil {
 				return err
 			}
+			if sshKey != nil && (input.packed != nil || input.invitation.IsShared) {
+				return problem.New(fmt.Errorf("%w: --ssh-key needs the invitation of a client", session.ErrUsage),
+					"the input was not used; run {} on a keeper",
+					problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
+			}
 			if input.packed != nil {
 				return e.installPacked(ctx, home, input.packed, &flags)
 			}
-			identity, err := e.enrollHome(ctx, home, input.invitation, flags.first, flags.node)
+			identity, err := e.enrollHome(ctx, home, input.invitation, flags.first, flags.node, sshKey)
 			if err != nil {
 				return err
 			}
@@ -77,9 +89,23 @@ func newEnrollCmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&flags.node, "node", "",
 		"use this node `NAME` with an invitation for several hosts (default: the host name)")
+	cmd.Flags().StringVar(&flags.sshKey, "ssh-key", "",
+		"enroll a client whose key stays in ssh-agent; `FILE` is its public key")
 	flags.agent.addFlags(cmd.Flags())
 	unlockFlags(cmd, &flags.unlock)
 	return cmd
+}
+
+// openSSHKey returns the key that --ssh-key names, or nil without that flag.
+func openSSHKey(home homedir.Home, path string) (*sshagent.Key, error) {
+	switch {
+	case path == "":
+		return nil, nil
+	case home.HasNodeAlone(): // the agent renews the client of its home, and has no access to ssh-agent
+		return nil, problem.New(fmt.Errorf("%w: --ssh-key: %s is the home of a node", session.ErrUsage, home),
+			"name another folder by --home")
+	}
+	return sshagent.Open(path)
 }
 
 func (e *env) printEnrolledClient(home homedir.Home, name, cluster pki.Name) error {
@@ -137,7 +163,7 @@ func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInp
 // enrollHome requests a certificate from the keeper of an invitation, and creates the home. It returns the new
 // identity.
 func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enroll.Invitation,
-	first settings.InitialConfig, node string,
+	first settings.InitialConfig, node string, sshKey *sshagent.Key,
 ) (identity pki.Identity, err error) {
 	clientAlone := home.HasNodeAlone()
 	name, err := chooseNodeName(invitation, node)
@@ -145,7 +171,8 @@ func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enro
 		return identity, err
 	}
 	onRetry := func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) }
-	_, err = home.Redeem(ctx, invitation, name, onRetry,
+	options := homedir.RedeemOptions{Name: name, SSHKey: sshKey, SlotWait: e.timeout, OnRetry: onRetry}
+	_, err = home.Redeem(ctx, invitation, options,
 		func(got *enroll.Admission, admitted *homedir.IssuedIdentity) (err error) {
 			identity = got.Identity
 			if identity.Kind == pki.KindClient {
@@ -157,8 +184,9 @@ func (e *env) enrollHome(ctx context.Context, home homedir.Home, invitation enro
 					admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
 				}
 				if admitted.RPCAddr == defaultRPC {
-					e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr " +
-						"to select an agent that accepts remote calls")
+					e.warn("the keeper's agent accepts calls only from its own host. If this is another host, set "+
+						"`rpc-addr: :7373` on {}, and write {} into client/rpc-addr of this home", got.Keeper,
+						net.JoinHostPort(invitation.Addresses[0].Addr().String(), "7373"))
 				}
 				return nil
 			}
@@ -194,6 +222,9 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 	return name, nil
 }
 
+// gzipInBase64 is the beginning of the output of `tar -cz | base64`.
+const gzipInBase64 = "H4sI"
+
 // maxPasteSize limits the bytes that are searched for an invitation. The user may paste a whole email.
 const maxPasteSize = 64 << 10
 
@@ -221,6 +252,9 @@ func (e *env) readInvitationOrPacked() (input enrollInput, err error) {
 		switch {
 		case err == nil:
 			return input, nil
+		case bytes.HasPrefix(bytes.TrimSpace(text), []byte(gzipInBase64)):
+			return input, problem.New(fmt.Errorf("%w: the input is a home that tar has packed", session.ErrUsage),
+				"it needs no enroll; pipe it into `base64 -di | tar -C DIR -xz`, and use --home DIR")
 		case ended == io.EOF:
 			return input, err
 		case ended != nil:

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -486,4 +487,26 @@ func TestPrivateAddressOfTheKeeperIsNamedAsTheReason(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A keeper without a free slot closes the connection silently.
+func TestEnrolleeRedialsABusyKeeperWithinItsLimit(t *testing.T) {
+	k := newKeeper(t, "demo")
+	enrollee := &Enrollee{Invitation: k.invite(), Now: time.Now, SlotWait: 10 * time.Second}
+	synctest.Test(t, func(t *testing.T) {
+		dials, begun := 0, time.Now()
+		enrollee.Dial = func(context.Context, netip.AddrPort) (net.Conn, error) {
+			dials++
+			here, there := net.Pipe()
+			go func() {
+				defer there.Close()
+				io.ReadAtLeast(there, make([]byte, 4096), PreambleSize+1)
+			}()
+			return here, nil
+		}
+		_, err := enrollee.Enroll(t.Context(), newKeyRequest(t))
+		if took := time.Since(begun); !errors.Is(err, errSilence) || dials < 7 || took > 12*time.Second {
+			t.Errorf("got %v after %d dials in %v, want redials for 10 s", err, dials, took)
+		}
+	})
 }

@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/errno"
+	"github.com/secgossip/secgossip/internal/host/proxy"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -28,6 +31,9 @@ var (
 	ErrRefused = errors.New("refused by the keeper")
 )
 
+// errSilence is returned if the keeper closes the connection without a message.
+var errSilence = errors.New("closed the connection without an answer")
+
 var inviteAgainHint = problem.Do("on the keeper, make another invitation: {}",
 	problem.OnKeeper("secgossip invite NAME"))
 
@@ -36,7 +42,9 @@ type Enrollee struct {
 	Invitation Invitation
 	Dial       func(ctx context.Context, at netip.AddrPort) (net.Conn, error)
 	Now        func() time.Time
-	OnRetry    func(error) // called with the error before each retry; may be nil
+	OnRetry    func(error)   // called with the error before each retry; may be nil
+	SlotWait   time.Duration // how long to redial a keeper that closes the connection silently, as a busy keeper does
+	HasSSHKey  bool          // the key comes from --ssh-key, which changes the hints
 }
 
 // Admission is the verified result of a successful enrollment.
@@ -66,7 +74,7 @@ const (
 // Enroll connects to the keeper and returns the identity that it issues for the keys in want. If an answer is
 // lost, Enroll repeats the request with the same keys, which the keeper does not count as a second use.
 func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, error) {
-	keys := e.Invitation.Keys()
+	keys, begun := e.Invitation.Keys(), time.Now()
 	var asked time.Time // first time that a keeper may have received the request
 	for {
 		var problems []error
@@ -83,12 +91,18 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 			if mayHaveArrived && asked.IsZero() {
 				asked = time.Now()
 			}
-			if errors.Is(err, ErrClock) || errors.Is(err, ErrRefused) {
+			if errors.Is(err, ErrClock) || errors.Is(err, ErrRefused) || errors.Is(err, proxy.ErrSetting) {
 				return nil, err
 			}
 			problems = append(problems, err)
 		}
 		err := errors.Join(problems...)
+		if asked.IsZero() && errors.Is(err, errSilence) && time.Since(begun) < e.SlotWait {
+			if !retry.Sleep(ctx, retryPause/2+rand.N(retryPause)) { // the jitter spreads hosts that started together
+				return nil, ctx.Err()
+			}
+			continue
+		}
 		if asked.IsZero() || time.Since(asked) > maxRetryDuration {
 			return nil, err
 		}
@@ -140,6 +154,9 @@ func (e *Enrollee) enrollAt(
 		return nil, true, fmt.Errorf("%w: the connection to %s ended before its answer: %w", ErrUnreachable, addr, err)
 	}
 	if answer.Refusal != Granted {
+		if e.HasSSHKey && (answer.Refusal == CannotSign || answer.Refusal == Taken) {
+			return nil, true, sshKeyRefusalError(answer)
+		}
 		if answer.Refusal == CannotSign && want.Agreement == [32]byte{} {
 			return nil, true, clientRefusalError(answer)
 		}
@@ -277,6 +294,8 @@ func notKeeperError(addr netip.AddrPort, err error) error {
 func noConnectionError(addr netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
+	case errors.Is(err, proxy.ErrSetting):
+		return err
 	case errors.Is(err, errno.ConnRefused):
 		return problem.New(fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, addr),
 			withPrivateAddressHint(addr, "is the keeper's agent running? If the keeper has another address now, "+
@@ -298,14 +317,17 @@ func noConnectionError(addr netip.AddrPort, err error) error {
 // withPrivateAddressHint returns the hint next. If the keeper's address is private, it first explains that
 // other networks cannot reach the address.
 func withPrivateAddressHint(addr netip.AddrPort, next string) string {
-	if !addr.Addr().IsPrivate() {
+	if next += proxy.Hint(); !addr.Addr().IsPrivate() {
 		return next
 	}
-	return fmt.Sprintf("%s is a private address of the keeper. If this host is in another network, set `advertise` in the keeper's config.yaml to its public address, restart its agent and invite again. Otherwise: %s", addr.Addr(), next)
+	return fmt.Sprintf("%s is a private address of the keeper. If this host is in another network, set `advertise` "+
+		"in the keeper's config.yaml to its public address, restart its agent and invite again. A client can use a "+
+		"bastion instead, with `ssh -D 1080` and SECGOSSIP_PROXY=socks5://127.0.0.1:1080. Otherwise: %s",
+		addr.Addr(), next)
 }
 
 // explainSilence returns the error and the hint for a connection that ended without a message. A keeper
-// closes the connection silently if the preamble matches no valid invitation.
+// closes the connection silently if the preamble matches no valid invitation, or if it has no free slot.
 func (e *Enrollee) explainSilence(ctx context.Context, addr netip.AddrPort, err error) error {
 	if late := ctx.Err(); late != nil { // this host closed the connection, not the keeper
 		return noConnectionError(addr, late)
@@ -318,8 +340,8 @@ func (e *Enrollee) explainSilence(ctx context.Context, addr netip.AddrPort, err 
 			ends.Local().Format("15:04:05 MST on 2006-01-02")),
 			"{}", inviteAgainHint)
 	}
-	return problem.New(fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation",
-		ErrUnreachable, addr),
+	return problem.New(fmt.Errorf("%w: %s %w, so it has no such open invitation, or it stayed busy",
+		ErrUnreachable, addr, errSilence),
 		"was another line made for that name later, or by another keeper? then use that one. Otherwise, {}",
 		inviteAgainHint)
 }
@@ -336,6 +358,14 @@ func clientRefusalError(a *Answer) error {
 		fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
 		"the line was not used. For a client, make one by {} on a keeper. To enroll this node again, move its home "+
 			"away first", problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
+}
+
+// sshKeyRefusalError returns the error and the hint for a refusal that --ssh-key may have caused.
+func sshKeyRefusalError(a *Answer) error {
+	return problem.New(fmt.Errorf("%w: %q", ErrRefused, a.Detail),
+		"the line was not used. --ssh-key needs a line from {}, with a free name. If a client with this key was "+
+			"evicted, create another key with `ssh-keygen -t ed25519`",
+		problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
 }
 
 // refusalError returns the error and the hint for a keeper's refusal. isShared is true if the invitation is

@@ -218,16 +218,13 @@ func (h Home) createClient(
 	if err != nil {
 		return nil, err
 	}
-	return issued.Token, h.writeClient(key, issued.Chain, rpcauth.TokenText(issued.Token), rpcAddr)
+	return issued.Token, errors.Join(h.writeClientKey(key, nil),
+		h.writeClient(issued.Chain, rpcauth.TokenText(issued.Token), rpcAddr))
 }
 
-// writeClient writes a client's key, certificate chain, token and agent address.
-func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAddr string) error {
-	if err := os.MkdirAll(h.filePath("client"), 0o700); err != nil {
-		return err
-	}
+// writeClient writes a client's certificate chain, token and agent address.
+func (h Home) writeClient(chain [][]byte, token, rpcAddr string) error {
 	err := errors.Join(
-		keyring.WriteClientKeyFile(h.filePath(fileClientKey), key),
 		h.writeFile(fileClientCert, pki.EncodeCertificates(chain), 0o644),
 		h.writeFile(fileClientToken, []byte(token+"\n"), 0o600),
 	)

@@ -1,6 +1,7 @@
 package homedir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/host/sockets"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/sshagent"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -22,7 +24,7 @@ import (
 // becomes a node or a client.
 type NewKeys struct {
 	SigningKey *keyring.SigningKey
-	Agreement  *keyring.AgreementKey // nil if the home already has a node and only enrolls a client
+	Agreement  *keyring.AgreementKey // nil if only a client may be enrolled
 }
 
 // IssuedIdentity holds the certificates and secrets that a keeper issues to an enrolling host.
@@ -77,20 +79,30 @@ func (h Home) CheckInvitation(invitation enroll.Invitation) error {
 	return err
 }
 
-// Redeem uses an invitation to obtain an identity from its keeper, and writes the files with Enroll. name is empty
-// unless the invitation is for several hosts. onRetry, if not nil, receives the reason for each repeated request.
-// complete may set RPCAddr and Config before the files are written.
-func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki.Name, onRetry func(error),
+// RedeemOptions holds the optional parameters of Redeem.
+type RedeemOptions struct {
+	Name     pki.Name      // empty unless the invitation is for several hosts
+	SSHKey   *sshagent.Key // key of a client, in place of a new key
+	SlotWait time.Duration // how long to wait for a busy keeper; zero means defaultSlotWait
+	OnRetry  func(error)   // receives the reason for each repeated request
+}
+
+const defaultSlotWait = 10 * time.Second
+
+// Redeem uses an invitation to obtain an identity from its keeper, and writes the files like Enroll. complete may set
+// RPCAddr and Config before the files are written.
+func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, options RedeemOptions,
 	complete func(*enroll.Admission, *IssuedIdentity) error,
 ) (got *enroll.Admission, err error) {
 	enrollee := &enroll.Enrollee{
-		Invitation: invitation, Now: time.Now, OnRetry: onRetry,
+		Invitation: invitation, Now: time.Now, OnRetry: options.OnRetry,
+		SlotWait: cmp.Or(options.SlotWait, defaultSlotWait), HasSSHKey: options.SSHKey != nil,
 		Dial: func(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-			return sockets.Dial(ctx, "tcp", addr.String())
+			return proxy.Dial(ctx, "tcp", addr.String())
 		},
 	}
-	err = h.Enroll(ctx, func(keys NewKeys) (_ *IssuedIdentity, err error) {
-		want := enroll.KeyRequest{SigningKey: keys.SigningKey, Name: name}
+	err = h.enrollKey(ctx, options.SSHKey, func(keys NewKeys) (_ *IssuedIdentity, err error) {
+		want := enroll.KeyRequest{SigningKey: keys.SigningKey, Name: options.Name}
 		if keys.Agreement != nil {
 			want.Agreement = keys.Agreement.Public()
 		}
@@ -111,6 +123,11 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 //
 // Enroll does as many local checks as possible before it calls ask, because an invitation can be used only once.
 func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
+	return h.enrollKey(ctx, nil, ask)
+}
+
+// enrollKey implements Enroll. With sshKey it creates no agreement key, so that the keeper refuses to enroll a node.
+func (h Home) enrollKey(ctx context.Context, sshKey *sshagent.Key, ask func(NewKeys) (*IssuedIdentity, error)) error {
 	if err := h.CheckEnroll(); err != nil {
 		return err
 	}
@@ -121,13 +138,13 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 		}
 	}
 	fill := func(draft Home) error {
-		signing, err := keyring.NewSigningKey()
+		signing, err := newSigningKey(sshKey)
 		if err != nil {
 			return err
 		}
 		defer signing.Destroy()
 		var agreement *keyring.AgreementKey
-		if !hasNode {
+		if !hasNode && sshKey == nil {
 			if agreement, err = keyring.NewAgreementKey(); err != nil {
 				return err
 			}
@@ -147,7 +164,7 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 			return err
 		}
 		if agreement == nil || len(got.Token) > 0 {
-			return draft.fillClient(signing, got)
+			return errors.Join(draft.writeClientKey(signing, sshKey), draft.fillClient(got))
 		}
 		return draft.fillNode(signing, agreement, got)
 	}
@@ -187,10 +204,10 @@ func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.Agreement
 	return errors.Join(h.writeNodeTrustLists(got.TrustLists), h.writeCommonFiles(got.Bundle, got.Config))
 }
 
-// fillClient writes the files of a client.
-func (h Home) fillClient(signing *keyring.SigningKey, got *IssuedIdentity) error {
+// fillClient writes the files of a client, except its key.
+func (h Home) fillClient(got *IssuedIdentity) error {
 	return errors.Join(
-		h.writeClient(signing, got.Chain, rpcauth.TokenText(got.Token), got.RPCAddr),
+		h.writeClient(got.Chain, rpcauth.TokenText(got.Token), got.RPCAddr),
 		h.writeFile(fileBundle, got.Bundle, 0o644),
 		h.writeClientTrustLists(got.Bundle, got.TrustLists),
 	)

@@ -69,6 +69,7 @@ const (
 	fileIssuerKey       = "node/issuer.key.age"
 	fileClientCert      = "client/client.crt"
 	fileClientKey       = "client/client.key"
+	fileClientSSHKey    = "client/ssh-key.pub"
 	fileClientToken     = "client/token"
 	fileClientRPC       = "client/rpc-addr"
 	fileClientAgents    = "client/agents"

@@ -256,15 +256,15 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	var key *keyring.SigningKey
 	var keyErr error
 	var reading sync.WaitGroup
-	reading.Go(func() { key, keyErr = keyring.ReadClientKeyFile(h.filePath(fileClientKey)) })
+	reading.Go(func() { key, keyErr = h.loadClientKey() })
 	c, err := h.loadClientWithoutKey(now)
 	reading.Wait()
 	switch {
 	case err != nil:
 	case keyErr != nil:
-		err = h.explainFileError(fileClientKey, keyErr)
+		err = keyErr
 	case !key.Public().(ed25519.PublicKey).Equal(c.Certificate.Leaf.PublicKey):
-		err = h.keyMismatchError(fileClientKey)
+		err = h.keyMismatchError(h.clientKeyFile())
 	default:
 		c.Key, c.Certificate.PrivateKey = key, key
 		return c, nil

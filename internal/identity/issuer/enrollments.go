@@ -91,8 +91,15 @@ func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 }
 
 // checkClientName returns errNameTaken if a valid client with another key has the name. Logs and handlers
-// identify clients by name, so names must be unique.
+// identify clients by name, so names must be unique. It returns ErrBanned for the key of an evicted client, because
+// `enroll --ssh-key` can present a stolen key again.
 func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error {
+	for _, former := range i.enrollmentBook.All() {
+		issuance := pki.Issuance{Kind: former.Kind, Name: former.Name, Key: key, NotBefore: time.Unix(former.Begin, 0)}
+		if former.Key == [32]byte(key) && i.isRevoked(issuance) {
+			return fmt.Errorf("this key is %w, because %s %q was evicted", ErrBanned, former.Kind, former.Name)
+		}
+	}
 	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil &&
 		holder.Key != [32]byte(key) {
 		return fmt.Errorf("%w: %s", errNameTaken, holder.NameTakenReason())

@@ -9,8 +9,10 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/internal/agent"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/sshagent"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/keyring"
@@ -67,7 +69,7 @@ var usageExitErrors = []error{
 	keyring.ErrTooLarge, keyring.ErrPassphrase, keyring.ErrLockedMemory,
 	pki.ErrExpired, pki.ErrNotYetValid, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch, pki.ErrUnknownSigner,
 	pki.ErrRevoked, pki.ErrNotListed, homedir.ErrTheft,
-	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock,
+	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock, proxy.ErrSetting, sshagent.ErrKey,
 }
 
 // codedError is an error that has its own exit code.

@@ -1,0 +1,54 @@
+package homedir
+
+import (
+	"os"
+
+	"github.com/secgossip/secgossip/internal/identity/sshagent"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// HasSSHKey reports whether ssh-agent holds the key of a client. It is not a method, because the public package home
+// exports Client.
+func HasSSHKey(c *Client) bool { return c.home.clientKeyFile() == fileClientSSHKey }
+
+// clientKeyFile returns the name of the file with the client's private key, or with its public key for ssh-agent.
+func (h Home) clientKeyFile() string {
+	if _, err := os.Stat(h.filePath(fileClientSSHKey)); err == nil {
+		return fileClientSSHKey
+	}
+	return fileClientKey
+}
+
+func (h Home) loadClientKey() (*keyring.SigningKey, error) {
+	if h.clientKeyFile() == fileClientSSHKey {
+		key, err := sshagent.Open(h.filePath(fileClientSSHKey))
+		if err != nil {
+			return nil, err
+		}
+		return keyring.ExternalSigningKey(key)
+	}
+	key, err := keyring.ReadClientKeyFile(h.filePath(fileClientKey))
+	if err != nil {
+		return nil, h.explainFileError(fileClientKey, err)
+	}
+	return key, nil
+}
+
+// newSigningKey returns the key for an enrollment. It generates a key if sshKey is nil.
+func newSigningKey(sshKey *sshagent.Key) (*keyring.SigningKey, error) {
+	if sshKey != nil {
+		return keyring.ExternalSigningKey(sshKey)
+	}
+	return keyring.NewSigningKey()
+}
+
+// writeClientKey stores the private key of a client, or only the public key if sshKey is not nil.
+func (h Home) writeClientKey(key *keyring.SigningKey, sshKey *sshagent.Key) error {
+	if err := os.MkdirAll(h.clientFolder(), 0o700); err != nil {
+		return err
+	}
+	if sshKey != nil {
+		return h.writeFile(fileClientSSHKey, sshKey.Text(), 0o644)
+	}
+	return keyring.WriteClientKeyFile(h.filePath(fileClientKey), key)
+}
