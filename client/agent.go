@@ -15,6 +15,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -156,6 +157,9 @@ func (p *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 	host, _, err := net.SplitHostPort(p.expectedAgent.Addr)
 	if err != nil {
 		return anyNode
+	}
+	if proxy.IsSet() && net.ParseIP(host) == nil {
+		return node // only the proxy resolves the name, so choose the stricter pattern
 	}
 	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

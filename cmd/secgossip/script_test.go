@@ -19,11 +19,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The scripts in testdata/script use the commands of testscript, and these commands from the script_*_test.go
 // files:
 //
+//	needs PROGRAM...           skips the script unless the machine has the programs
 //	homes NAME...              copies prepared homes; see templates
 //	exits CODE ARG...          runs secgossip and expects the exit code CODE
 //	comesto CODE ARG...        repeats secgossip until its exit code is CODE
@@ -105,11 +107,13 @@ func TestScripts(t *testing.T) {
 			}
 			e.Setenv("DISCOVER", strings.ToLower(rand.Text()))
 			w := &scriptState{templates: made, env: e.Vars, dir: e.WorkDir, daemons: make(map[string]*daemon)}
+			w.t = e.T().(testing.TB)
 			e.Values[stateKey{}] = w
 			e.Defer(w.end)
 			return os.WriteFile(filepath.Join(e.WorkDir, "pass"), []byte(passphrase+"\n"), 0o600)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
+			"needs":     onlyPositive(cmdNeeds),
 			"homes":     onlyPositive(cmdHomes),
 			"exits":     onlyPositive(cmdExits),
 			"comesto":   onlyPositive(cmdComesTo),
@@ -163,6 +167,7 @@ type stateKey struct{}
 
 // scriptState holds the state that the commands of one script share.
 type scriptState struct {
+	t         testing.TB
 	templates string // folder of the homes to copy
 	env       []string
 	dir       string
@@ -171,6 +176,14 @@ type scriptState struct {
 }
 
 func stateOf(ts *testscript.TestScript) *scriptState { return ts.Value(stateKey{}).(*scriptState) }
+
+func cmdNeeds(ts *testscript.TestScript, programs []string) {
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			missing.Skipf(stateOf(ts).t, "%v", err)
+		}
+	}
+}
 
 // onlyPositive rejects the form "! command", because each command takes its expectation as an argument.
 func onlyPositive(command func(ts *testscript.TestScript, args []string)) func(*testscript.TestScript, bool, []string) {

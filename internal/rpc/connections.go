@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/secgossip/secgossip/internal/host/sockets"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 )
 
 // ErrClosed is returned by calls on a closed Client.
@@ -29,7 +29,7 @@ type connection struct {
 
 // dialAgent opens a connection and adds it to the set. It returns ErrClosed if the set is closed.
 func (c *connectionSet) dialAgent(ctx context.Context, network, address string) (net.Conn, error) {
-	raw, err := sockets.Dial(ctx, network, address)
+	raw, err := proxy.Dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -1,54 +1,61 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
-	"time"
+	"strings"
+	"sync/atomic"
 
 	"github.com/secgossip/secgossip/internal/host/errno"
-	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
-// An agent that has no free connection slot closes new connections without a reply. An HTTP/2 server sends
-// its settings as soon as it accepts a connection, so the client redials until it receives data. Redialing is
-// safe for every call, because no request has been sent yet.
+var (
+	// ErrNoHandshake is returned if the peer ends the connection before it has proved to be an agent.
+	ErrNoHandshake = errors.New("no TLS handshake")
+	// ErrNoSlot is returned if an agent closes the connection after the handshake, without a reply.
+	ErrNoSlot = errors.New("the agent has no room for another connection")
 
-const (
-	// dialPause is the initial pause before a redial, with ±50% jitter. It doubles up to maxDialPause.
-	dialPause    = 20 * time.Millisecond
-	maxDialPause = 500 * time.Millisecond
-	// dialRetryTimeout limits the total time for dialing and redialing. A burst of other connections should
-	// be over by then.
-	dialRetryTimeout = 8 * time.Second
+	errClosedInHandshake = fmt.Errorf("%w: the peer closed the connection", ErrNoHandshake)
 )
+
+// IsRefusedHandshake reports whether the agent rejected the client's certificate. In TLS 1.3, the alert arrives after
+// the client's handshake. net/http may keep only the text of the alert.
+func IsRefusedHandshake(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "remote error: tls:")
+}
 
 // dialFunc has the signature of net.Dialer.DialContext.
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// dialer opens TLS connections to an agent, and retries while the agent has no free slot.
+// dialer opens TLS connections to an agent.
 type dialer struct {
 	config *tls.Config
 	dial   dialFunc
 }
 
-// DialTLS returns a TLS connection that the agent has accepted.
+// earlyKey is the key of a context value. If the value is true, DialTLS does not wait for the agent's first record.
+type earlyKey struct{}
+
+// DialTLS returns a TLS connection over a peekConn.
 func (d dialer) DialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialRetryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	for pause := dialPause; ; pause = min(2*pause, maxDialPause) {
-		conn, err := d.dialOnce(ctx, network, address)
-		if err == nil {
-			return conn, nil
-		}
-		if !isClosedWithoutReply(err) || !retry.Sleep(ctx, pause/2+rand.N(pause)) {
-			return nil, dialError(address, err)
-		}
+	raw, err := d.dial(ctx, network, address)
+	if err != nil {
+		return nil, dialError(address, err)
 	}
+	conn, err := d.shakeHands(ctx, raw)
+	if err != nil {
+		raw.Close()
+		return nil, dialError(address, err)
+	}
+	return conn, nil
 }
 
 // dialError converts err to a dial error that contains the agent's address.
@@ -74,26 +81,31 @@ func isClosedWithoutReply(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, errno.ConnReset) || errors.Is(err, errno.BrokenPipe)
 }
 
-func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	raw, err := d.dial(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
+func (d dialer) shakeHands(ctx context.Context, raw net.Conn) (*tls.Conn, error) {
 	peeked := &peekConn{Conn: raw}
 	conn := tls.Client(peeked, d.config) // package pki sets the minimum version to TLS 1.3
-	if err = conn.HandshakeContext(ctx); err == nil {
-		err = peeked.awaitData(ctx)
-	}
-	if err == nil && binary.BigEndian.Uint16(peeked.peekedBytes[3:]) == alertRecordSize {
-		_, err = conn.Read(make([]byte, 1)) // return the alert now; net/http might only report a closed connection
-	}
-	if err != nil {
-		raw.Close()
+	err := conn.HandshakeContext(ctx)
+	switch alert, _ := errors.AsType[*net.OpError](err); {
+	case isClosedWithoutReply(err):
+		return nil, errClosedInHandshake
+	case alert != nil && IsRefusedHandshake(alert): // the peer has not received the client's certificate yet
+		return nil, fmt.Errorf("%w: the peer answered %q", ErrNoHandshake, alert.Err)
+	case err != nil:
 		return nil, err
 	}
-	return conn, nil
+	peeked.startPeek()
+	if isEarly, _ := ctx.Value(earlyKey{}).(bool); isEarly {
+		return conn, nil
+	}
+	defer context.AfterFunc(ctx, func() { raw.Close() })()
+	if <-peeked.doneCh; peeked.isAccepted.Load() {
+		return conn, nil
+	}
+	_, err = conn.Read(make([]byte, 1)) // return the alert now; net/http might only report a closed connection
+	if err == nil || isClosedWithoutReply(err) {
+		return nil, ErrNoSlot
+	}
+	return nil, cmp.Or(ctx.Err(), err)
 }
 
 const (
@@ -104,32 +116,48 @@ const (
 	alertRecordSize = 2 + 1 + 16
 )
 
-// peekConn is a connection that can wait for the next TLS record header without consuming it.
+// peekConn is a connection that inspects the header of the agent's first record without consuming it.
 type peekConn struct {
 	net.Conn
-	peekedBytes []byte // bytes that awaitData has read and Read has not yet returned
+	doneCh      chan struct{} // closed when the other fields are set; nil during the handshake
+	isAccepted  atomic.Bool   // the first record has arrived, and is no alert
+	peekedBytes []byte        // bytes that Read has not yet returned
+	err         error
+}
+
+// startPeek reads the next record header in the background. Closing the connection ends that read.
+func (c *peekConn) startPeek() {
+	c.doneCh = make(chan struct{})
+	go func() {
+		defer close(c.doneCh)
+		header := make([]byte, recordHeaderSize)
+		if _, c.err = io.ReadFull(c.Conn, header); c.err == nil {
+			c.peekedBytes = header
+			c.isAccepted.Store(binary.BigEndian.Uint16(header[3:]) != alertRecordSize)
+		}
+	}()
 }
 
 func (c *peekConn) Read(b []byte) (int, error) {
-	if len(c.peekedBytes) > 0 && len(b) > 0 {
-		n := copy(b, c.peekedBytes)
-		c.peekedBytes = c.peekedBytes[n:]
-		return n, nil
+	if c.doneCh != nil {
+		<-c.doneCh
 	}
-	return c.Conn.Read(b)
+	if len(c.peekedBytes) == 0 && c.err == nil {
+		return c.Conn.Read(b)
+	}
+	n := copy(b, c.peekedBytes)
+	c.peekedBytes = c.peekedBytes[n:]
+	return n, c.err
 }
 
-// awaitData waits for the header of the next TLS record and stores it in c.peekedBytes.
-func (c *peekConn) awaitData(ctx context.Context) error {
-	deadline, _ := ctx.Deadline()
-	if err := c.SetReadDeadline(deadline); err != nil {
-		return err
+// awaitAcceptance waits for the agent's first record. Without an acceptance it closes the connection, so that no
+// further request is sent.
+func (c *peekConn) awaitAcceptance(ctx context.Context) {
+	select {
+	case <-c.doneCh:
+	case <-ctx.Done():
 	}
-	defer context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })()
-	first := make([]byte, recordHeaderSize)
-	if _, err := io.ReadFull(c.Conn, first); err != nil {
-		return err
+	if !c.isAccepted.Load() {
+		c.Close()
 	}
-	c.peekedBytes = first
-	return c.SetReadDeadline(time.Time{})
 }

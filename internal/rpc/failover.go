@@ -108,7 +108,7 @@ func NewFailover(agents []Agent) *Failover {
 	return f
 }
 
-// Label returns the label of the most recently chosen agent, or of the first agent if no agent was reached.
+// Label returns the label of the most recently chosen agent, or of the agent whose error a call has returned.
 func (f *Failover) Label() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -163,7 +163,7 @@ func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState)
 		}
 		if !slices.Contains(reasons, errSilent) || ctx.Err() != nil {
 			f.noteChoice(nil, reasons)
-			return nil, noAgentError(ctx, reasons[0])
+			return nil, noAgentError(ctx, reasons[decisiveIndex(reasons)])
 		}
 		awaitSilentProbe(ctx, probes, reasons)
 	}
@@ -187,6 +187,10 @@ func awaitSilentProbe(ctx context.Context, probes []*probe, reasons []error) {
 	}
 	waits.Wait()
 }
+
+// decisiveIndex returns the index of the reason to report if no agent is usable. A refusal of the client outranks the
+// failure of the first agent, because starting that agent would not help.
+func decisiveIndex(reasons []error) int { return max(slices.IndexFunc(reasons, IsRefusedHandshake), 0) }
 
 func isLastResort(reason error) bool { return reason == errStopping || reason == errIsolated }
 
@@ -270,7 +274,7 @@ func awaitProbes(ctx context.Context, probes []*probe) {
 func (f *Failover) noteChoice(chosen *agentState, reasons []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.current, f.latest = chosen, f.agents[0]; chosen != nil {
+	if f.current, f.latest = chosen, f.agents[decisiveIndex(reasons)]; chosen != nil {
 		f.latest, chosen.isReported = chosen, false
 	}
 	for i, reason := range reasons {
@@ -290,8 +294,7 @@ func (f *Failover) noteFailure(a *agentState) {
 	}
 }
 
-// noAgentError returns an error that wraps ErrNoAgent. It has the text and the RPC code of reason, the
-// failure of the first agent.
+// noAgentError returns an error that wraps ErrNoAgent. It has the text and the RPC code of reason.
 func noAgentError(ctx context.Context, reason error) error {
 	code := connect.CodeUnavailable
 	if reason == errSilent {

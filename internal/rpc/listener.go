@@ -214,6 +214,7 @@ func (l *Listener) refuseOverLimit(w http.ResponseWriter, r *http.Request) {
 	why := cmp.Or(l.clients.RefusalReason(clientKeyOfRequest(r)),
 		"this agent had no room for another connection: try again")
 	w.Header().Set("Connection", "close")
+	w.Header().Set(retryHeader, "1")
 	Refuse(w, r, rpcauth.ResourceExhausted, why)
 }
 

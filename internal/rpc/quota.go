@@ -1,10 +1,13 @@
 package rpc
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"sync"
 	"time"
+
+	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -33,7 +36,7 @@ const (
 
 	// congestionDelay separates a short burst from lasting congestion. If no connection has been admitted for
 	// this long, a refused client receives an error with the reason. Otherwise its connection is closed
-	// without a reply, and the client redials (see dial.go).
+	// without a reply, and the client redials (see redial.go).
 	congestionDelay = 3 * time.Second
 )
 
@@ -183,9 +186,21 @@ func (l *Listener) LimitClients(next http.Handler) http.Handler {
 			defer l.clients.endStream(client, r.RemoteAddr)
 		default:
 			if l.clients.isCrowded(client) {
+				r = r.WithContext(context.WithValue(r.Context(), crowdedKey{}, true))
 				w.Header().Set("Connection", "close")
 			}
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+type crowdedKey struct{}
+
+// CheckRoomToWait returns an error if a call must not wait for handlers, because connections are scarce. Its client
+// then polls, so that waiting commands leave slots for further commands.
+func CheckRoomToWait(ctx context.Context) error {
+	if ctx.Value(crowdedKey{}) != nil {
+		return connect.NewError(connect.CodeResourceExhausted, "too many connections are open for a wait; poll instead")
+	}
+	return nil
 }

@@ -36,7 +36,7 @@ const (
 // seriesTransport sends rapid sequences of event calls over a dedicated HTTP/1.1 connection, and all other
 // calls over HTTP/2.
 type seriesTransport struct {
-	*http.Transport
+	redialTransport
 	config *tls.Config
 	dial   dialFunc
 
@@ -53,7 +53,8 @@ type seriesTransport struct {
 }
 
 func newSeriesTransport(config *tls.Config, dial dialFunc) *seriesTransport {
-	s := &seriesTransport{Transport: newTransport(config, dial), config: config.Clone(), dial: dial}
+	s := &seriesTransport{config: config.Clone(), dial: dial}
+	s.Transport = newTransport(config, dial)
 	s.config.NextProtos = []string{"http/1.1"}
 	return s
 }
@@ -64,7 +65,7 @@ func (s *seriesTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	fires := r.URL.Path == secgossipv1connect.AgentServiceFireEventProcedure ||
 		r.URL.Path == secgossipv1connect.AgentServiceFireEventsProcedure
 	if !prepares && !fires || r.ContentLength > MaxRequest || !s.mu.TryLock() {
-		return s.Transport.RoundTrip(r)
+		return s.redialTransport.RoundTrip(r)
 	}
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -74,13 +75,13 @@ func (s *seriesTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if prepares {
 		follows := now.Sub(s.lastPrepare) < maxSeriesGap
 		if s.lastPrepare = now; follows && now.After(s.retryAt) {
-			if response, err := s.prepareLocked(r); err == nil {
+			if response, err := s.prepareLocked(r); err == nil && !isOverQuota(response) {
 				return response, nil
 			}
 			s.retryAt = now.Add(seriesRetryDelay)
 		}
 	}
-	return s.Transport.RoundTrip(r)
+	return s.redialTransport.RoundTrip(r)
 }
 
 // prepareLocked sends a PrepareEvent call on the HTTP/1.1 connection, and opens the connection if necessary.

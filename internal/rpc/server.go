@@ -29,11 +29,13 @@ const largeRequestsPerClient = maxLargeRequests * 3 / 4
 // Limits on the time and memory that a caller can occupy.
 const (
 	headerTimeout = 5 * time.Second
-	bodyTimeout   = 10 * time.Second
+	bodyTimeout   = 10 * time.Second // time without data of a request
+	uploadTimeout = time.Minute      // time for a whole request; 1 MiB needs 35 s at 256 kbit/s
 	stallTimeout  = 30 * time.Second // time for a client to read a pending response
 	idleTimeout   = 2 * time.Minute
 	maxHeader     = 16 << 10 // a token has 2 kB, the other headers a few hundred bytes
 	maxStreams    = 64       // concurrent calls per HTTP/2 connection
+	maxFrame      = 16 << 10 // the agent confirms only whole frames, and a client gives up a silent agent
 )
 
 // NewServer returns a server for handler that supports HTTP/2 and HTTP/1.1, with limits on sizes and times.
@@ -50,6 +52,7 @@ func NewServer(handler http.Handler) *http.Server {
 		MaxHeaderBytes:    maxHeader,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams,
+			MaxReadFrameSize:     maxFrame,
 			SendPingTimeout:      stallTimeout,
 			PingTimeout:          bodyTimeout,
 			WriteByteTimeout:     stallTimeout,
@@ -68,8 +71,6 @@ func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
 		if r.Body != nil && r.Body != http.NoBody {
-			// This cannot fail, because HTTP/1.1 and HTTP/2 both support deadlines.
-			_ = control.SetReadDeadline(time.Now().Add(body))
 			switch r.URL.Path {
 			case secgossipv1connect.AgentServiceFireEventProcedure,
 				secgossipv1connect.AgentServiceRespondQueryProcedure,
@@ -84,7 +85,9 @@ func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 			default:
 				r.Body = http.MaxBytesReader(w, r.Body, MaxRequest)
 			}
-			r.Body = &timedBody{ReadCloser: r.Body, control: control}
+			timed := &timedBody{ReadCloser: r.Body, control: control, idle: body, end: time.Now().Add(uploadTimeout)}
+			timed.extendDeadline()
+			r.Body = timed
 		}
 		next.ServeHTTP(&timedWriter{ResponseWriter: w, control: control, stall: stall}, r)
 	})
@@ -121,19 +124,28 @@ func (b *largeBody) release() {
 	}
 }
 
-// timedBody clears the read deadline after the body has been read, so that the deadline does not end a
-// streaming response.
+// timedBody extends the read deadline while data arrives. It clears the deadline after the body has been read, so that
+// the deadline does not end a streaming response.
 type timedBody struct {
 	io.ReadCloser
 	control *http.ResponseController
+	idle    time.Duration
+	end     time.Time // latest deadline
 }
 
 func (b *timedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil {
+	if err == io.EOF {
 		_ = b.control.SetReadDeadline(time.Time{})
+	} else if n > 0 {
+		b.extendDeadline()
 	}
 	return n, err
+}
+
+func (b *timedBody) extendDeadline() {
+	// This cannot fail, because HTTP/1.1 and HTTP/2 both support deadlines.
+	_ = b.control.SetReadDeadline(time.Now().Add(min(b.idle, time.Until(b.end))))
 }
 
 // timedWriter sets a deadline for each write, so that a client that stops reading cannot block a procedure

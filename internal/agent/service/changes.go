@@ -10,6 +10,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -38,6 +39,9 @@ func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChan
 		if err := principal.Token.RequireValueRead(name); err != nil {
 			return s.toAuditedRPCError(ctx, err)
 		}
+	}
+	if err := rpc.CheckRoomToWait(ctx); err != nil {
+		return err
 	}
 	if !s.changeStreams.Take([32]byte(principal.Key)) {
 		return connect.NewError(connect.CodeResourceExhausted, "too many waits at once")

@@ -9,6 +9,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -44,6 +46,9 @@ func (s *service) AskQuery(
 		return s.toAuditedRPCError(ctx, err)
 	}
 	defer asked.Discard()
+	if err := rpc.CheckRoomToWait(ctx); err != nil && outcome.IsHeldQuery(asked.Query.Name, asked.Query.Timeout) {
+		return err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.Context, cancel)()

@@ -19,13 +19,13 @@ const olderTextsFile = "internal/problem/older.go"
 // allowedSearches lists the texts that a file may search for. It names the function if the text is not a literal.
 var allowedSearches = map[string][]string{
 	// Texts of libraries, of the kernel, of protocols and of the user.
-	"cmd/secgossip/internal/session/errors.go":                    {"remote error: tls:"},
+	"internal/rpc/dial.go":                       {"remote error: tls:"},
 	"handler/internal/sandbox/proc_linux.go":     {" shared:", " master:"},
 	"internal/host/systemd/journal.go":           {" level="},
 	"internal/parse/scalar/time.go":              {" ago"},
 	"rpcauth/caller.go":                          {"Bearer "},
 	"secgossip/internal/members/detector_log.go": {"] memberlist: "},
-	"cmd/secgossip/set.go":                     {"--node", "--tag", "--wait", "shorthand"},
+	"cmd/secgossip/set.go":                       {"--node", "--tag", "--wait", "shorthand"},
 	"internal/limit/retry/reminder.go":           {"->"},
 	"secgossip/internal/members/join.go":         {"TrimPrefix", "Contains"},
 	"internal/agent/settings/syntax.go": {

@@ -7,12 +7,12 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -40,9 +40,26 @@ func (s *Session) ExplainCallError(err error) error {
 	var transport *url.Error
 	var opErr *net.OpError // error of an open stream
 	switch {
-	case isRefusedHandshake(err):
-		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w",
+	case rpc.IsRefusedHandshake(err):
+		err = fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w",
 			ErrForbidden, addr, RootCause(err))
+		if s.Operator != nil && homedir.HasSSHKey(s.Operator) {
+			return problem.New(err, "if this client was evicted, create another key with `ssh-keygen -t "+
+				"ed25519`. Then run {} on a keeper, and {} here",
+				problem.OnKeeper("secgossip invite client NAME --grant GRANT"),
+				problem.Here("secgossip --home DIR enroll --ssh-key KEY.pub"))
+		}
+		return err
+	case errors.Is(err, proxy.ErrSetting):
+		return RootCause(err)
+	case errors.Is(err, proxy.ErrNoTunnel):
+		return fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)) // the cause already includes a hint
+	case errors.Is(err, rpc.ErrNoSlot):
+		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
+			"run fewer commands at once, or call another agent with --rpc-addr")
+	case errors.Is(err, rpc.ErrNoHandshake):
+		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
+			addressHint+". "+balancerHint+proxy.Hint())
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", ErrUnreachable, RootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
@@ -68,7 +85,7 @@ func (s *Session) ExplainCallError(err error) error {
 		return problem.New(
 			fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", ErrUnreachable, addr, RootCause(err)),
 			"another cluster's agent may listen there, or bundle.pem in your home is another cluster's; select the "+
-				"right agent with --rpc-addr")
+				"right agent with --rpc-addr. "+balancerHint)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
@@ -82,9 +99,20 @@ func (s *Session) ExplainCallError(err error) error {
 	if addr := s.askLocalRPCAddr(); addr != "" {
 		return problem.New(err, "the agent of this host listens on another address: add --rpc-addr {}", shell.Quote(addr))
 	}
-	return problem.New(err, "is the agent running, and is this its RPC address? The RPC port is 7373 by default, "+
-		"and never the gossip port. Use --rpc-addr to call another agent")
+	if s.IsClientOnly && s.Addr == client.DefaultAddr {
+		return problem.New(err, "is the agent running on this host? A client calls its own host if the keeper had no "+
+			"open RPC port at the enrollment. Set `rpc-addr: :7373` on the keeper, and write its HOST:7373 into "+
+			"client/rpc-addr of this home"+proxy.Hint())
+	}
+	return problem.New(err, addressHint+proxy.Hint())
 }
+
+const (
+	addressHint = "is the agent running, and is this its RPC address? The RPC port is 7373 by default, " +
+		"and never the gossip port. Use --rpc-addr to call another agent"
+	balancerHint = "A load balancer cannot route by server name, because clients send none. Give the agent a TCP " +
+		"port of its own"
+)
 
 // stoppedError returns the error for an agent that stopped during a call.
 func (s *Session) stoppedError() error {
@@ -118,11 +146,4 @@ func RootCause(err error) error {
 		return transport.Err
 	}
 	return err
-}
-
-// isRefusedHandshake reports whether the agent rejected the client's certificate. In TLS 1.3, the alert
-// arrives after the client's handshake, in response to the first request. net/http keeps only the text of the
-// alert.
-func isRefusedHandshake(err error) bool {
-	return strings.Contains(err.Error(), "remote error: tls:")
 }
