@@ -75,7 +75,11 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
-	req.LTime, ctx = 0, rpc.WithOneAgent(ctx)
+	if req.LTime = 0; req.Name == rpcauth.ValueQuery { // it starts no handler, so a conversation may repeat it
+		missing, err = (&conversation{client: c}).query(ctx, req, to, func([]string, bool) {})
+		return missing, c.replaceErrorIfClosed(err)
+	}
+	ctx = rpc.WithOneAgent(ctx)
 	prepared, err := c.prepareQuery(ctx)
 	if err == nil {
 		missing, err = c.sendQuery(ctx, req, prepared, to, func([]string, bool) {})

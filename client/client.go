@@ -25,6 +25,11 @@
 // end with an error. These calls concern one host, and go only to the first agent: GetInfo, Join, Leave, ListHandlers,
 // ListRuns, Reload, RespondQuery, StreamLogs and UpdateTags.
 //
+// # Proxies and ssh-agent
+//
+// If SECGOSSIP_PROXY is http://HOST:PORT or socks5://HOST:PORT, all TCP connections use that proxy. A home from
+// `secgossip enroll --ssh-key` needs the ssh-agent at SSH_AUTH_SOCK.
+//
 // # Errors
 //
 // If a context ends, errors.Is reports its error. After Close, all calls and streams return [ErrClosed]. If the agent
@@ -38,6 +43,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -79,6 +85,9 @@ type Client struct {
 	sendTasks       taskGroup     // goroutines that sign events or make shared calls
 	connections     []*rpc.Client // one for each agent
 	failover        *rpc.Failover // nil unless the client has several agents
+
+	// nextOrigin is an answer to PrepareQuery that the next conversation takes over, or nil.
+	nextOrigin atomic.Pointer[secgossipv1.PrepareQueryResponse]
 }
 
 // ErrClosed is returned by calls after Close, and by calls that Close interrupts.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,7 @@ func (c *conversation) query(ctx context.Context, req rpcauth.QueryRequest, to Q
 	if !question.IsHeld(req) {
 		req.Timeout = min(req.Timeout, c.client.timeout())
 	}
+	c.origin.CompareAndSwap(nil, c.client.nextOrigin.Swap(nil))
 	if origin := c.origin.Load(); origin != nil {
 		missing, err := c.client.sendQuery(ctx, req, origin, to, onStart)
 		if !isRefused(err) { // another agent refuses the name of the earlier agent
@@ -56,6 +58,23 @@ func (c *conversation) query(ctx context.Context, req rpcauth.QueryRequest, to Q
 		return nil, err
 	}
 	return c.client.sendQuery(ctx, req, origin, to, onStart)
+}
+
+// prepareQueryDuring runs call, and meanwhile fetches nextOrigin. That saves a round trip if a built-in query follows.
+func (c *Client) prepareQueryDuring(ctx context.Context, call func() error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var fetch sync.WaitGroup
+	defer fetch.Wait()
+	fetch.Go(func() {
+		origin, _ := c.prepareQuery(ctx) // after an error, the query calls PrepareQuery again
+		c.nextOrigin.Store(origin)
+	})
+	err := call()
+	if err != nil {
+		cancel()
+	}
+	return err
 }
 
 // repeat calls try until the agent answers or the deadline passes. try reports whether hosts are absent from

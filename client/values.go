@@ -126,10 +126,12 @@ func (c *Client) sendValueRequest(ctx context.Context, req rpcauth.ValueRequest)
 		return nil, false, fmt.Errorf("%w: %w", ErrValue, err)
 	}
 	message := &secgossipv1.SetValueRequest{Signed: signed}
-	err = c.resendAfterLoss(ctx, func(isAgain bool) (err error) {
+	err = c.resendAfterLoss(ctx, func(isAgain bool) error {
 		isResent = isAgain
-		answer, err = rpc.CallWithTimeout(ctx, c.timeout()+extraKeeperTimeout, c.SetValue, message)
-		return err
+		return c.prepareQueryDuring(ctx, func() (err error) {
+			answer, err = rpc.CallWithTimeout(ctx, c.timeout()+extraKeeperTimeout, c.SetValue, message)
+			return err
+		})
 	})
 	return answer, isResent, err
 }

@@ -125,7 +125,7 @@ func (w *eventWait) run(ctx context.Context) error {
 			if isResumed {
 				err = w.resumeReceipts(ctx)
 			} else {
-				isResumed, err = true, w.awaitReceipts(ctx, max(time.Until(w.deadline), time.Millisecond))
+				isResumed, err = true, w.beginReceipts(ctx)
 			}
 			return w.awaitsRejoin && len(w.listHosts(verdict.NotReceived)) > 0, err
 		})
@@ -172,6 +172,15 @@ func (w *eventWait) notify(node string, notice Notice) {
 	if w.onNotice != nil {
 		w.onNotice(node, notice)
 	}
+}
+
+// beginReceipts makes the first call of awaitReceipts, and prepares the query for the handlers.
+func (w *eventWait) beginReceipts(ctx context.Context) error {
+	await := func() error { return w.awaitReceipts(ctx, max(time.Until(w.deadline), time.Millisecond)) }
+	if w.skipsHandlers || w.origin.Load() != nil {
+		return await()
+	}
+	return w.client.prepareQueryDuring(ctx, await)
 }
 
 // resumeReceipts continues awaitReceipts after a lost connection.

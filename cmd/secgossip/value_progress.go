@@ -25,6 +25,7 @@ func (e *env) awaitValue(
 ) error {
 	output := console.NewRunPrinter(s, view.Name, e.stderr, e.showsOutput)
 	stopOutput := output.Follow(ctx, view.ID)
+	noteVanished := e.prepareVanishedNote(ctx, s, view.Name)
 	deadline := time.Now().Add(limit)
 	hosts, err := s.WaitValue(ctx, value, limit)
 	// On the host socket, follow a replaced value, because a deploy may happen while the host boots.
@@ -50,7 +51,7 @@ func (e *env) awaitValue(
 	if err := e.printResult(view, func(w io.Writer) { term.WriteTable(w, view.hostRows(command)) }); err != nil {
 		return err
 	}
-	e.noteVanishedHosts(ctx, s, view.Name)
+	noteVanished()
 	states, runID := make(map[string]verdict.State), view.ID
 	for _, h := range hosts {
 		if states[h.Node] = h.Verdict.State; h.State == client.StateFailed {

@@ -15,6 +15,7 @@ func listStories() map[string]func(*step) {
 		"origin-restarts":        (*step).restartOrigin,
 		"member-behind-nat":      (*step).joinWithNAT,
 		"slow-link":              (*step).setOverSlowLink,
+		"round-trips":            (*step).countRoundTrips,
 		"replaced-handler":       (*step).replaceHandler,
 		"changed-filter":         (*step).changeFilter,
 		"unseen-tags":            (*step).fireForUnseenTags,

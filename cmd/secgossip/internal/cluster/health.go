@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -59,17 +60,17 @@ func ReadHealth(ctx context.Context, s *session.Session) (Health, *secgossipv1.L
 	if a.Info, err = s.GetInfo(ctx, new(secgossipv1.GetInfoRequest)); err != nil {
 		return Health{}, nil, err
 	}
-	if a.keys, err = s.ListKeys(ctx, new(secgossipv1.ListKeysRequest)); err != nil {
-		return Health{}, nil, err
-	}
-	if a.Members, err = s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err != nil {
-		return Health{}, nil, err
-	}
+	// The first call has opened the connection, which the other calls share.
+	var calls sync.WaitGroup
+	var keysErr, membersErr error
+	calls.Go(func() { a.keys, keysErr = s.ListKeys(ctx, new(secgossipv1.ListKeysRequest)) })
+	calls.Go(func() { a.Members, membersErr = s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)) })
 	answer, err := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
+	calls.Wait()
 	if s.IsUnknownProcedure(err) {
 		answer, err = &secgossipv1.ListProblemsResponse{Problems: problemsOfOldAgent(a)}, nil
 	}
-	if err != nil {
+	if err := cmp.Or(keysErr, membersErr, err); err != nil {
 		return Health{}, nil, err
 	}
 	a.Problems = answer.GetProblems()

@@ -1,0 +1,37 @@
+//go:build linux
+
+package sim
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// countRoundTrips checks the table of round trips in docs/performance.md. The cluster has one host, so that only the
+// client's link has a delay.
+func (s *step) countRoundTrips() {
+	const roundTrip = 300 * time.Millisecond
+	s.foundCluster(plainTraits(1, 1))
+	s.network.Clients.SetDelay(roundTrip/2, roundTrip/2)
+	for _, command := range []struct {
+		line  string
+		trips time.Duration
+	}{
+		{"members", 3}, {"status", 4}, {"query unhandled", 4}, {"keys rotate", 4}, {"event " + releaseName, 4},
+		{"set " + releaseName, 5}, {"event --wait=done " + releaseName, 6}, {"set --wait " + releaseName, 6},
+	} {
+		args := strings.Fields(command.line)
+		if strings.HasSuffix(command.line, releaseName) {
+			r := s.newRelease(bySet, 0)
+			r.duration, r.begunAt = 0, time.Now()
+			args = append(args, strconv.Itoa(r.number))
+		}
+		r := s.admin.runCommand("", args...)
+		took := time.Since(r.begunAt)
+		s.sayf("%s took %v", command.line, took)
+		s.expectf(commandsWork, r.code == 0 && took.Round(roundTrip) == command.trips*roundTrip,
+			"%s took %v, want %d round trips: %v", command.line, took, command.trips, r)
+		time.Sleep(10 * time.Second)
+	}
+}
