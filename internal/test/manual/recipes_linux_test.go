@@ -60,12 +60,13 @@ func (h hosts) runWorkflow(t *testing.T) {
 		"${{ secrets.SECGOSSIP_CLIENT }}", m.MustRun("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cat root/ci.secret"), "${{ github.event.release.tag_name }}", "v1.2.6",
 	)
 	for _, step := range workflow.Jobs["deploy"].Steps {
-		command := []string{"env", "--chdir=/srv/job"}
+		command := []string{"env", "--chdir=/srv/job", "RUNNER_TEMP=/srv/job"}
 		for name, value := range step.Env {
 			command = append(command, name+"="+values.Replace(value))
 		}
 		t.Log(m.MustRun(append(command, "bash", "-e", "-c", step.Run)...))
 	}
+	m.MustRun("test", "!", "-e", "/srv/job/secgossip")
 	if got := h["web-2"].MustRun("readlink", "/srv/app/current"); got != "releases/v1.2.6" {
 		t.Errorf("web-2 has %s", got)
 	}

@@ -1,0 +1,21 @@
+# A job for GitLab CI that deploys each tag host by host, as in docs/deploy.md. Copy it into .gitlab-ci.yml. The
+# runner or its image needs the program secgossip.
+#
+# Under "Settings", "CI/CD", "Variables", add SECGOSSIP_CLIENT: a client with the grant event:deploy alone, as
+# docs/people.md creates it. Make it masked and protected, and limit it to the environment production.
+deploy:
+  rules:
+    - if: $CI_COMMIT_TAG
+  environment: production
+  resource_group: deploy
+  variables:
+    GIT_STRATEGY: none
+    SECGOSSIP_HOME: /tmp/secgossip-$CI_JOB_ID
+  script:
+    - mkdir -m 700 "$SECGOSSIP_HOME"
+    - printenv SECGOSSIP_CLIENT | secgossip enroll
+    - unset SECGOSSIP_CLIENT # GitLab passes a variable to all commands of a job
+    - exec secgossip set --rolling 1 deploy -- "$CI_COMMIT_TAG"
+  after_script:
+    - unset SECGOSSIP_CLIENT
+    - rm -rf "$SECGOSSIP_HOME"
