@@ -35,3 +35,17 @@ func (s *step) countRoundTrips() {
 		time.Sleep(10 * time.Second)
 	}
 }
+
+// waitInThirtyJobs starts more waits than a client has connections. The run lasts longer than the timeout of a call.
+func (s *step) waitInThirtyJobs() {
+	s.foundCluster(plainTraits(1, 1))
+	r := s.newRelease(bySet, 0)
+	r.duration, r.begunAt = 15*time.Second, time.Now()
+	s.admin.mustRun("", "set", releaseName, strconv.Itoa(r.number))
+	for range 30 {
+		s.users.Go(func() { s.admin.mustRun("", "get", "--wait", releaseName) })
+		time.Sleep(100 * time.Millisecond)
+	}
+	s.admin.mustRun("", "members", "--timeout=3s")
+	s.users.Wait()
+}

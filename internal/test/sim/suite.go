@@ -16,6 +16,7 @@ func listStories() map[string]func(*step) {
 		"member-behind-nat":      (*step).joinWithNAT,
 		"slow-link":              (*step).setOverSlowLink,
 		"round-trips":            (*step).countRoundTrips,
+		"thirty-jobs":            (*step).waitInThirtyJobs,
 		"replaced-handler":       (*step).replaceHandler,
 		"changed-filter":         (*step).changeFilter,
 		"unseen-tags":            (*step).fireForUnseenTags,
