@@ -15,17 +15,22 @@ import (
 
 // sendStatements sends the signed epoch statements. It begins the catch-up, the part of a sync in which both
 // sides exchange statements and then fetch the epoch secrets that they lack. Protocol: catch-up.
-
 func (t *Transport) sendStatements(conn net.Conn) error {
 	return writeBatch(conn, wire.FrameEpochs, wire.BatchStatements, t.parts.Ledger.Statements())
 }
 
-func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, err error) {
-	items, err := readMessage(conn, wire.FrameEpochs, "epoch statements", wire.BatchStatements.Parse)
-	if err != nil {
-		return nil, err
-	}
-	return t.parts.Ledger.Learn(items), nil
+func readStatements(conn net.Conn) ([][]byte, error) {
+	return readMessage(conn, wire.FrameEpochs, "epoch statements", wire.BatchStatements.Parse)
+}
+
+// hasEarlyStatements reports whether the listener sends its statements with its hello, which saves a round trip. A
+// gossip stream needs that round trip for its claims anyway.
+func hasEarlyStatements(ownHello, peerHello wire.Hello) bool {
+	return ownHello.Purpose != wire.PurposeGossip && isShortSync(ownHello, peerHello)
+}
+
+func isShortSync(ownHello, peerHello wire.Hello) bool {
+	return helloVersion(ownHello).HasFeature(wire.ShortSync) && helloVersion(peerHello).HasFeature(wire.ShortSync)
 }
 
 // fetchSecrets requests each wanted secret, and then sends the epoch state of this node.

@@ -34,12 +34,40 @@ func (t *Transport) membershipDigest() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-func (t *Transport) sendMembership(conn net.Conn) error {
-	var records [][]byte
+// hasRevocationDigests reports whether both sides send the digest of their revocations before the membership data. Each
+// restart changes the roster, but the revocations rarely change, and may be far larger.
+func hasRevocationDigests(ownHello, peerHello wire.Hello) bool {
+	return ownHello.Roster != peerHello.Roster && isShortSync(ownHello, peerHello)
+}
+
+// sendRevocationDigest sends the digest of the revocations, if this sync has such digests.
+func (t *Transport) sendRevocationDigest(conn net.Conn, ownHello, peerHello wire.Hello) error {
+	if !hasRevocationDigests(ownHello, peerHello) {
+		return nil
+	}
+	digest := t.parts.Revocations.Digest()
+	return wire.WriteFrame(conn, wire.FrameRevocationDigest, digest[:])
+}
+
+// readRevocationDigest returns the digest of the peer's revocations, or nil if this sync has no such digests.
+func readRevocationDigest(conn net.Conn, ownHello, peerHello wire.Hello) ([]byte, error) {
+	if !hasRevocationDigests(ownHello, peerHello) {
+		return nil, nil
+	}
+	_, digest, err := wire.ReadFrame(conn, wire.FrameRevocationDigest)
+	return digest, err
+}
+
+// sendMembership sends the issuers and the records. It also sends the revocations, unless they have the peer's digest.
+func (t *Transport) sendMembership(conn net.Conn, peerDigest []byte) error {
+	var revocations, records [][]byte
+	if own := t.parts.Revocations.Digest(); !bytes.Equal(own[:], peerDigest) {
+		revocations = t.parts.Revocations.Revocations()
+	}
 	for _, p := range t.config.Roster.SharedPeers() {
 		records = append(records, p.Raw)
 	}
-	return writeMembership(conn, t.config.Trust.Issuers(), t.parts.Revocations.Revocations(), records)
+	return writeMembership(conn, t.config.Trust.Issuers(), revocations, records)
 }
 
 // writeMembership writes the three frames that readMembership reads.

@@ -82,10 +82,7 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()}); err != nil {
 				t.Fatal(err)
 			}
-			x.sendMembership(conn)
-			x.readMembership(conn)
-			x.sendStatements(conn)
-			x.readStatements(conn)
+			x.syncUntilSecrets(conn)
 			wire.WriteFrame(conn, wire.FrameAck, x.stateMessage())
 			wire.WriteFrame(conn, wire.FrameSummary, body.summary)
 			if _, _, err := wire.ReadFrame(conn, wire.FrameAck); err == nil {

@@ -80,6 +80,7 @@ func TestMemberThatStallsIsCutOff(t *testing.T) {
 			hello.Roster = [32]byte{1}
 			x.sendHello(conn, hello)
 			wire.WriteFrame(conn, wire.FrameTrustDigest, make([]byte, wire.TrustDigestSize))
+			wire.WriteFrame(conn, wire.FrameRevocationDigest, make([]byte, 32))
 			wire.WriteFrame(conn, wire.FrameIssuers, nil)
 			wire.WriteFrame(conn, wire.FrameRevocations, nil)
 			conn.Write([]byte{byte(wire.FrameRoster), 0, 0x30, 0, 0})

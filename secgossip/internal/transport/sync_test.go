@@ -68,6 +68,29 @@ func TestMembershipDigestIgnoresTheOrderOfIssuers(t *testing.T) {
 }
 
 // Revocations travel in both directions.
+func TestSyncOmitsEqualRevocationsUnlessANodeIsOlder(t *testing.T) {
+	for _, older := range []pki.Name{"", "a", "b"} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			const count, size = 100, 400
+			a, b := c.node("a"), c.node("b")
+			for _, n := range []*node{a, b} {
+				if n.name == older {
+					n.versionLag = wire.Minor - wire.ShortSync.MinMinor + 1
+				}
+				n.start()
+				for i := range byte(count) {
+					n.revocations.Learn([][]byte{bytes.Repeat([]byte{i}, size)})
+				}
+			}
+			a.addPeers(b, c.node("x").start())
+			must(a.Sync(t.Context(), b.address()))(t)
+			if got := c.net.Traffic().Bytes; got > count*size != (older != "") {
+				t.Errorf("older node %q: %d bytes, want over %d only with an older node", older, got, count*size)
+			}
+		})
+	}
+}
+
 func TestSyncExchangesRevocations(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -123,11 +146,7 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.newHello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
-		x.compareTrustLists(conn)
-		x.sendMembership(conn)
-		x.readMembership(conn)
-		x.sendStatements(conn)
-		x.readStatements(conn)
+		x.syncUntilSecrets(conn)
 		seen := make(map[string]bool)
 		for i := range byte(3) {
 			request := wire.SecretRequest{Number: 2, Commitment: [32]byte{i}}
@@ -255,11 +274,7 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.newHello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
-		x.compareTrustLists(conn)
-		x.sendMembership(conn)
-		x.readMembership(conn)
-		x.sendStatements(conn)
-		x.readStatements(conn)
+		x.syncUntilSecrets(conn)
 		answers := 0
 		for range 100 {
 			wire.WriteFrame(conn, wire.FrameSecretRequest, wire.SecretRequest{Number: 1}.Append(nil))
