@@ -14,7 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A member behind NAT cannot accept streams, so it sends payloads in parts, one part per packet. Protocol 5.14.
+// A small payload travels in parts, one part per packet. So does each payload of a member behind NAT, which cannot
+// accept streams. Protocol 5.14.
 
 const (
 	// dialGrace is how long Pull waits for a stream to open before it also requests the payload in packets.
@@ -28,6 +29,15 @@ const (
 
 	// maxUnansweredPartsRequests is the number of consecutive unanswered requests after which a pull fails.
 	maxUnansweredPartsRequests = 5
+
+	// maxWaitingPartsRequests limits the requests that wait for an answer. All members request the payload of an event
+	// at the same time, and a dropped request costs firstPartTimeout. partsRequestsPerMember is the share of one member,
+	// with spare slots for answers that are just ending.
+	maxWaitingPartsRequests = 256
+	partsRequestsPerMember  = 2 * payloadsPerMember
+
+	// maxPartsSenders limits the concurrent answers, because each loads a payload of up to 1 MiB.
+	maxPartsSenders = 2
 )
 
 // errNoParts is returned if a member does not answer or does not have the payload.
@@ -181,7 +191,14 @@ func (s *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byt
 	if err != nil {
 		return err
 	}
-	s.runIfSlotFree(s.payloads, from.Name, func(context.Context) { s.sendParts(from, ask) })
+	s.runIfSlotFree(s.partsRequests, from.Name, func(ctx context.Context) {
+		select {
+		case s.partsSenders <- struct{}{}:
+			s.sendParts(from, ask)
+			<-s.partsSenders
+		case <-ctx.Done():
+		}
+	})
 	return nil
 }
 

@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"strconv"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -50,6 +54,26 @@ func TestPayloadOfAHostThatCannotBeDialledComesByPackets(t *testing.T) {
 		begun := time.Now()
 		if _, err := pull(nil, 5_000); !errors.Is(err, syscall.ECONNREFUSED) || time.Since(begun) > 5*time.Second {
 			t.Errorf("of a member without the payload: %v after %v", err, time.Since(begun))
+		}
+	})
+}
+
+// All members request the payload of an event at the same time.
+func TestBurstOfPartsRequestsIsAnsweredWithinItsLimit(t *testing.T) {
+	withPair(t, func(t *testing.T, a, b *node) {
+		for range maxPartsSenders {
+			b.partsSenders <- struct{}{}
+		}
+		for i := range 2 * maxWaitingPartsRequests {
+			from := &guard.Peer{Name: pki.Name(strconv.Itoa(i))}
+			b.peers[from.Name] = a
+			if err := b.answerParts(from, 0, wire.PartsRequest{Bitmap: 1}.Append(nil)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-b.partsSenders
+		if synctest.Wait(); b.requestCount != maxWaitingPartsRequests {
+			t.Errorf("b has answered %d requests, want %d", b.requestCount, maxWaitingPartsRequests)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// An event payload that does not fit a packet is pulled over a separate stream. After the sync, the dialer
+// An event payload of more than partsAtOnce parts is pulled over a separate stream. After the sync, the dialer
 // sends the digest, and the listener sends the payload or a refusal.
 //
 // A node sends at most maxConcurrentPayloads payloads at once, because each needs up to 1 MiB of memory.
@@ -34,6 +34,14 @@ var errPayloadMismatch = errors.New("payload does not match its digest or size")
 func (s *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 	defer cancel()
+	// A stream needs five round trips, and one request for parts needs one.
+	if size <= partsAtOnce*wire.PartSize && from.Record.Version().HasFeature(wire.PayloadParts) {
+		quick, cancel := context.WithTimeout(ctx, dialGrace)
+		defer cancel()
+		if payload, err := s.pullParts(quick, from, digest, size); err == nil {
+			return payload, nil
+		}
+	}
 	type result struct {
 		payload []byte
 		err     error

@@ -40,12 +40,12 @@ func TestAnotherPayloadThanTheAnnouncedIsRefused(t *testing.T) {
 			"less":    {payload[:999], errPayloadMismatch},
 			"another": {make([]byte, 1000), errPayloadMismatch},
 		} {
-			b.queuedPayloads = [][]byte{test.lie}
+			b.payload = func() []byte { return test.lie }
 			if got, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload)); !errors.Is(err, test.want) || got != nil {
 				t.Errorf("%s: got %d bytes and %v, want %v", what, len(got), err, test.want)
 			}
 		}
-		b.queuedPayloads = [][]byte{payload}
+		b.payload = func() []byte { return payload }
 		if _, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload)+1); !errors.Is(err, errPayloadMismatch) {
 			t.Errorf("of another size than the event says: got %v, want %v", err, errPayloadMismatch)
 		}

@@ -25,9 +25,11 @@ type Service struct {
 
 	releases knownReleases
 
-	replies   *slots.Quota[pki.Name] // slots for replies that are being received
-	payloads  *slots.Quota[pki.Name] // slots for payloads that are being sent
-	histories *slots.Quota[pki.Name] // slots for event histories that are being sent
+	replies       *slots.Quota[pki.Name] // slots for replies that are being received
+	payloads      *slots.Quota[pki.Name] // slots for payloads that are being sent
+	partsRequests *slots.Quota[pki.Name] // slots for requests that wait for sendParts
+	partsSenders  chan struct{}          // semaphore for sendParts
+	histories     *slots.Quota[pki.Name] // slots for event histories that are being sent
 }
 
 // Config holds the dependencies of a Service.
@@ -87,6 +89,9 @@ func New(config Config) *Service {
 		replies:   slots.NewQuota[pki.Name](maxConcurrentReplies, repliesPerMember),
 		payloads:  slots.NewQuota[pki.Name](maxConcurrentPayloads, payloadsPerMember),
 		histories: slots.NewQuota[pki.Name](maxConcurrentHistories, 1),
+
+		partsRequests: slots.NewQuota[pki.Name](maxWaitingPartsRequests, partsRequestsPerMember),
+		partsSenders:  make(chan struct{}, maxPartsSenders),
 	}
 	t := config.Transport
 	t.HandleStreams(d.servePayload, wire.PurposePayload)
