@@ -152,7 +152,7 @@ rotations: ## Measure rotations of 3, 30 and 100 real agents (also in bench)
 # Each node syncs its files to disk. Where that is slow, have them in memory: TMPDIR=/dev/shm
 .PHONY: figures
 figures: ## Measure a node in clusters of 3 to 500, in virtual time
-	GOMEMLIMIT=14GiB $(GO) test -timeout 6h -run '^TestFigures$$' -v ./secgossip -figures -crowd $(CROWD)
+	GOMEMLIMIT=14GiB $(GO) test -timeout 6h -run '^Test(Far)?Figures$$' -v ./secgossip -figures -crowd $(CROWD)
 
 # It builds Serf's program too, and takes an hour. PARTS selects single parts, and FORMER adds a commit to the
 # comparison: make versus PARTS=day FORMER=HEAD~1

@@ -165,7 +165,7 @@ func (d dispatcher) NoteRevocations(revocations [][]byte) {
 	d.members.ReportEvictions()
 	d.values.Recheck()
 	d.firstSeen.AddRevocations(revocations)
-	d.queues.revocations.SpreadEach(revocations)
+	d.rotator.GossipRevocations(revocations)
 	if d.config.OnRevocations != nil && len(revocations) > 0 {
 		d.config.OnRevocations(epochs.ExportNews(revocations))
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// spreadTimeout limits how long TakeTrustList waits for confirmations from members.
-const spreadTimeout = 20 * time.Second
+// confirmationPatience limits how long TakeTrustList waits for the next confirmation from a member.
+const confirmationPatience = 20 * time.Second
 
 // TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes the
 // list, not the caller. A request without a list prepares a recovery. TakeTrustList then writes the member records
@@ -38,9 +38,13 @@ func (s *service) TakeTrustList(
 	}
 	id := sha256.Sum256(req.GetList())
 	s.auditChange(ctx, "", hex.EncodeToString(id[:len(pki.ListEntry{})]), nil)
-	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
-	defer cancel()
-	spread := s.Node.SpreadTrustList(ctx, req.GetWaitFor())
+	if deadline, ok := ctx.Deadline(); ok {
+		// Answer shortly before the caller gives up, so that the caller receives the confirmations so far.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/10)))
+		defer cancel()
+	}
+	spread := s.Node.ConfirmTrustList(ctx, req.GetWaitFor(), confirmationPatience)
 	return &secgossipv1.TakeTrustListResponse{
 		Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing,
 	}, nil

@@ -189,3 +189,19 @@ func (r *Rotator) catchUpFromOthers(wanted []wire.SecretRequest) bool {
 	}
 	return len(others) > 0
 }
+
+// recentRevocationAge is the age up to which a revocation may still be spreading by gossip.
+const recentRevocationAge = time.Minute
+
+// GossipRevocations gossips pairs of revocation and credential that are new to this node. A node without live peers is
+// joining, and receives the whole history of its cluster. It gossips only the recent revocations. Other nodes gossip
+// old revocations too, because these may come from the other side of a partition.
+func (r *Rotator) GossipRevocations(items [][]byte) {
+	isJoining, now := r.config.Members.Count() <= 1, r.config.Clock.Cluster()
+	for pair := range slices.Chunk(items, 2) {
+		signed, err := wire.ParseRevocation(pair[0])
+		if isOld := err == nil && now.Sub(signed.IssuedAt) > recentRevocationAge; !isJoining || !isOld {
+			r.config.RevocationQueue.Spread(pair...)
+		}
+	}
+}

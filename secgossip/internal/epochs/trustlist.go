@@ -23,12 +23,28 @@ type SpreadResult struct {
 }
 
 // SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. It
-// does not wait for members whose version ignores trust lists. Each sync begins with the exchange of trust lists.
-func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread SpreadResult) {
+// also returns if no further member has confirmed for the duration patience. It does not wait for members whose version
+// ignores trust lists. Each sync begins with the exchange of trust lists.
+func (r *Rotator) SpreadTrustList(ctx context.Context, names []string, patience time.Duration) (spread SpreadResult) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	giveUp := time.AfterFunc(patience, cancel)
+	defer giveUp.Stop()
 	begin := time.Now()
+	confirm := func(ctx context.Context, p *guard.Peer) error {
+		syncOne := r.dialAndSync
+		if time.Since(begin) > syncTimeout {
+			syncOne = r.syncWith // a stream that the member opens counts from now on; see below
+		}
+		err := syncOne(ctx, p)
+		if err == nil {
+			giveUp.Reset(patience)
+		}
+		return err
+	}
 	synced := map[pki.Name]bool{r.config.Name: true}
 	for round := 0; ; round++ {
-		var waiting []*guard.Peer
+		var live, absent []*guard.Peer
 		spread = SpreadResult{}
 		for _, name := range slices.Sorted(slices.Values(names)) {
 			p := r.config.Roster.Get(pki.Name(name))
@@ -51,15 +67,20 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 			default:
 				spread.Missing = append(spread.Missing, name)
 			}
-			if p != nil && !synced[p.Name] {
-				waiting = append(waiting, p)
+			switch {
+			case p == nil || synced[p.Name]:
+			case r.config.Members.Status(p.Name).IsLive():
+				live = append(live, p)
+			default:
+				absent = append(absent, p)
 			}
 		}
 		// Always run one round, because members that ignore trust lists still need the evictions.
 		if len(spread.Missing) == 0 && round > 0 || ctx.Err() != nil {
 			return spread
 		}
-		for _, name := range syncAll(ctx, waiting, r.dialAndSync) {
+		// Absent members come last, because each may occupy a worker for syncTimeout.
+		for _, name := range syncAll(ctx, append(live, absent...), confirm) {
 			synced[name] = true
 		}
 		retry.Sleep(ctx, syncRetryDelay)
