@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
@@ -20,6 +21,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -165,6 +167,8 @@ func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorV
 	for _, f := range doctor.CheckReachability(view.Reach) {
 		view.Findings, view.hasOnlySilentNodes = append(view.Findings, f), false
 	}
+	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListMembers, new(secgossipv1.ListMembersRequest)) // nil is empty
+	view.Notes = append(view.Notes, doctor.CheckAdvertised(view.Reach, listed.GetMembers())...)
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
 		if probed && (warning.Code == problem.TCPBlocked.Code || warning.Code == problem.UDPBlocked.Code) {

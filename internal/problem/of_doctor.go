@@ -120,6 +120,17 @@ var (
 		Cause: "port mapping, which is fine; or the home was copied from another host, or this one has moved",
 		Fix:   Do("if it is wrong, correct `advertise` in {2}, and restart the agent"),
 	})
+	OnlyPrivateAddresses = AdvertisedElsewhere.withWording(Declaration{
+		Text: "this host advertises only private addresses, which members in other networks cannot reach{1}",
+		Cause: "NAT, as on a cloud host. The cluster works while a reachable member runs, " +
+			"but `members --line` may list an address that does not work",
+		Fix: Do("if this host has a public address, set `advertise` to that address, and restart the agent"),
+	})
+	ListedPrivately = AdvertisedElsewhere.withWording(Declaration{
+		Text:  "this host lists private addresses that it cannot reach, for {1}",
+		Cause: "these members are in another network, so other members forward their packets",
+		Fix:   Do("if such a member has a public address, set `advertise` there, and restart its agent"),
+	})
 	ClockUnsynchronized = declare(Declaration{
 		Code: "clock-unsynchronized", Severity: Advice, Kind: Clock,
 		Text:  "the kernel reports that the clock of this host is not synchronized",

@@ -217,6 +217,11 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	}
 	awaitSites("web-2 web-3")
 
+	h["web-2"].MustRun("sh", "-ec", blockAfter(t, "## Take a host out of a proxy"))
+	awaitSites("web-3")
+	h["web-2"].MustRun("sh", "-c", "rm /etc/secgossip/config.d/zz-drained.yaml && systemctl reload secgossip")
+	awaitSites("web-2 web-3")
+
 	// Stop an agent as for a restart. Its service must stay in the lists, and no list may be rewritten.
 	written := func() string { return m.MustRun("stat", "-c", "%n %i %Y", lists["hosts"], lists["prometheus"]) }
 	before := written()

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -252,3 +253,5 @@ func (w *fakeNode) Overtake(uint64) {
 	defer w.mu.Unlock()
 	w.overtakeCount++
 }
+
+func (*fakeNode) Endpoints() []netip.AddrPort { return nil }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -81,6 +82,32 @@ func endpointFinding(endpoint string, all []EndpointResult, seen []string) (Find
 		found = problem.OnlyUDPArrives.New(endpoint, openPortHint(endpoint, "tcp"))
 	}
 	return NewFinding(Network, found), true
+}
+
+// CheckAdvertised returns notes about hosts that advertise only private addresses which a member cannot reach. They
+// are no findings, because a host behind NAT may have no better address. The reports cover the examined host. Another
+// host counts if the agent has only a private address of that host, and reaches the host only through other members.
+func CheckAdvertised(reports []ProbeReport, members []*secgossipv1.Member) (notes []Finding) {
+	isUsable := func(e EndpointResult) bool { return e.Stream == "yes" || !isPrivate(e.Endpoint) }
+	for _, h := range reports {
+		if len(h.Endpoints) == 0 || slices.ContainsFunc(h.Endpoints, isUsable) || isPrivate(h.SeenFrom) {
+			continue
+		}
+		if observed := observedAddressText(h.Endpoints[0].Endpoint, []string{h.SeenFrom}); observed != "" {
+			notes = append(notes, NewFinding(Network, problem.OnlyPrivateAddresses.New(observed)))
+			break
+		}
+	}
+	var names []string
+	for _, m := range members {
+		if addr, err := netip.ParseAddr(m.GetAddr()); err == nil && addr.IsPrivate() && m.GetPath() == "forwarded" {
+			names = append(names, m.GetName())
+		}
+	}
+	if len(names) > 0 {
+		notes = append(notes, NewFinding(Network, problem.ListedPrivately.New(strings.Join(names, ", "))))
+	}
+	return notes
 }
 
 func isPrivate(endpoint string) bool {

@@ -3,6 +3,8 @@ package doctor
 import (
 	"strings"
 	"testing"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
 func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
@@ -37,6 +39,32 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		}
 		if len(found) != 1 || test.what == "" || !strings.Contains(found[0].Description, test.what) || !strings.Contains(found[0].NextStep, test.next) || found[0].Cause == "" {
 			t.Errorf("%s: got %+v, want %q and %q", name, found, test.what, test.next)
+		}
+	}
+}
+
+func TestUnreachablePrivateAddressesGetANote(t *testing.T) {
+	const public = "203.0.113.2:7946"
+	silent := EndpointResult{Endpoint: "10.0.0.2:7946", Stream: "silent"}
+	for name, test := range map[string]struct {
+		own                      []EndpointResult
+		seen, peerAddr, peerPath string
+		want                     string
+	}{
+		"a cloud host":    {own: []EndpointResult{silent}, seen: public, want: "see it at 203.0.113.2"},
+		"with advertise":  {own: []EndpointResult{silent, {public, true, true, "yes"}}, seen: public},
+		"a firewall":      {own: []EndpointResult{silent}, seen: silent.Endpoint},
+		"a peer far away": {peerAddr: "10.1.0.3", peerPath: "forwarded", want: "for web-3"},
+		"a peer nearby":   {peerAddr: "10.0.0.3", peerPath: "udp"},
+		"a public peer":   {peerAddr: "2001:db8::3", peerPath: "forwarded"},
+	} {
+		got := ""
+		for _, note := range CheckAdvertised([]ProbeReport{{SeenFrom: test.seen, Endpoints: test.own}},
+			[]*secgossipv1.Member{{Name: "web-3", Addr: test.peerAddr, Path: test.peerPath}}) {
+			got += note.Description
+		}
+		if !strings.Contains(got, test.want) || test.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
 }
