@@ -11,6 +11,7 @@ tool github.com/hashicorp/serf/cmd/serf
 require (
 	github.com/hashicorp/serf v0.11.0
 	github.com/secgossip/secgossip v0.0.0
+	golang.org/x/sys v0.51.0
 )
 
 require (
@@ -57,7 +58,6 @@ require (
 	github.com/x448/float16 v0.8.4 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
 	golang.org/x/net v0.65.0 // indirect
-	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
 	golang.org/x/time v0.16.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect

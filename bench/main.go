@@ -54,6 +54,8 @@ type system interface {
 	command(ctx context.Context, hasAddress bool, args ...string) *exec.Cmd
 	// outputFile returns the file to which an agent's handler writes one line per payload.
 	outputFile(agent int) string
+	// failureLog returns the log of an agent, and the text that the log has once for each failure of a member.
+	failureLog(agent int) (file, mark string)
 	// stop stops all agents.
 	stop() error
 }
@@ -66,6 +68,9 @@ type setup struct {
 	life            time.Duration // lifetime of each event, if the system has one; 0 for the default
 	hasStoredEvents bool          // storeEvents runs before the measurements
 	hasWaitHandlers bool          // the handlers also run for values, and a second handler sleeps
+
+	router      *router // has a host for each agent; nil for agents on loopback
+	serfProfile string  // default: lan
 }
 
 // noteScript returns the handler for both systems, which appends its payload to a file. It uses only shell
@@ -93,7 +98,8 @@ type trial struct {
 }
 
 var parts = []part{
-	{"wait", nil}, // has its own tables; see measureWaits
+	{"internet", nil}, // has its own table; see measureInternet
+	{"wait", nil},     // has its own tables; see measureWaits
 	{"footprint", append(
 		// Each turn needs new clusters, because an agent is busier in its first minutes.
 		slices.Repeat([]trial{{[]setup{{agents: 3, life: dayLife}}, footprint[:1], 1, true}}, 4),
@@ -142,8 +148,15 @@ func main() {
 	bin := flag.String("bin", "", "the program secgossip, built")
 	chosen := flag.String("parts", strings.Join(partNames(), ","), "what is measured")
 	former := flag.String("former", "", "a commit of this repository to measure too")
+	farSerf := flag.String("far-serf", "", "the program serf; only the part internet sets this flag")
 	flag.Parse()
-	if err := run(ctx, *bin, *former, strings.Split(*chosen, ",")); err != nil {
+	var err error
+	if *farSerf != "" {
+		err = compareFarClusters(ctx, *bin, *farSerf)
+	} else {
+		err = run(ctx, *bin, *former, strings.Split(*chosen, ","))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -207,6 +220,8 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		switch p.name {
 		case "footprint":
 			measured = programs
+		case "internet":
+			err = measureInternet(ctx, bin, filepath.Join(folder, "serf"))
 		case "seal":
 			err = measureSealing(ctx, programs[0], programs[1])
 		case "wait":

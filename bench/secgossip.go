@@ -69,6 +69,9 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 		if i == want.agents {
 			break
 		}
+		if want.router != nil {
+			node.Prefix, node.Gossip, node.RPC = want.router.placeAgent(i)
+		}
 		if err := l.Start(ctx, node); err != nil {
 			return nil, err
 		}
@@ -105,6 +108,10 @@ func (s *secgossip) giveHandler(node *lab.Node, want setup) error {
 func (s *secgossip) size() int { return len(s.callers) }
 
 func (s *secgossip) outputFile(agent int) string { return s.Output(s.nodes[agent].Name) }
+
+func (s *secgossip) failureLog(agent int) (file, mark string) {
+	return s.Log(s.nodes[agent].Name), "event=member-failed"
+}
 
 func (s *secgossip) alive(ctx context.Context, agent int) (count int, err error) {
 	// Include suspect members, because Serf reports them as alive.

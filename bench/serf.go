@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -23,17 +24,18 @@ type serf struct {
 	bin, folder string
 	agents      []*serfAgent
 	key         string
-	handlers    bool
+	setup       setup
 }
 
 type serfAgent struct {
 	name, bind, rpc string
+	prefix          []string // wrapper command
 	cmd             *exec.Cmd
 	caller          *client.RPCClient
 }
 
 func startSerf(ctx context.Context, bin, folder string, want setup) (_ system, err error) {
-	s := &serf{bin: bin, folder: folder, key: newSerfKey(), handlers: want.handlers}
+	s := &serf{bin: bin, folder: folder, key: newSerfKey(), setup: want}
 	defer func() {
 		if err != nil {
 			_ = s.stop()
@@ -56,6 +58,10 @@ func (s *serf) size() int { return len(s.agents) }
 
 func (s *serf) outputFile(agent int) string {
 	return filepath.Join(s.folder, s.agents[agent].name+".notes")
+}
+
+func (s *serf) failureLog(agent int) (file, mark string) {
+	return filepath.Join(s.folder, s.agents[agent].name+".log"), "EventMemberFailed"
 }
 
 func (s *serf) alive(_ context.Context, agent int) (count int, err error) {
@@ -92,6 +98,10 @@ func newSerfKey() string {
 
 // start starts an agent and waits until it answers.
 func (s *serf) start(ctx context.Context, name string) (*serfAgent, error) {
+	if s.setup.router != nil {
+		prefix, bind, rpc := s.setup.router.placeAgent(len(s.agents))
+		return s.startAt(ctx, &serfAgent{name: name, bind: bind, rpc: rpc, prefix: prefix})
+	}
 	bind, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -106,7 +116,7 @@ func (s *serf) start(ctx context.Context, name string) (*serfAgent, error) {
 // startAt starts an agent with the name and addresses of where, and waits until it answers.
 func (s *serf) startAt(ctx context.Context, where *serfAgent) (*serfAgent, error) {
 	name := where.name
-	a := &serfAgent{name: name, bind: where.bind, rpc: where.rpc}
+	a := &serfAgent{name: name, bind: where.bind, rpc: where.rpc, prefix: where.prefix}
 	ring := filepath.Join(s.folder, name+".json")
 	text, err := json.Marshal([]string{s.key})
 	if err != nil {
@@ -121,18 +131,19 @@ func (s *serf) startAt(ctx context.Context, where *serfAgent) (*serfAgent, error
 	}
 	defer log.Close()
 	args := []string{"agent", "-node=" + name, "-bind=" + a.bind, "-rpc-addr=" + a.rpc, "-keyring-file=" + ring,
-		"-snapshot=" + filepath.Join(s.folder, name+".snapshot")}
+		"-snapshot=" + filepath.Join(s.folder, name+".snapshot"), "-profile=" + cmp.Or(s.setup.serfProfile, "lan")}
 	if len(s.agents) > 0 {
 		args = append(args, "-retry-join="+s.agents[0].bind)
 	}
-	if s.handlers {
+	if s.setup.handlers {
 		program, notes := filepath.Join(s.folder, name+".sh"), filepath.Join(s.folder, name+".notes")
 		if err := errors.Join(os.WriteFile(program, []byte(noteScript(notes)), 0o700), os.WriteFile(notes, nil, 0o600)); err != nil {
 			return nil, err
 		}
 		args = append(args, "-event-handler=user:bench="+program)
 	}
-	a.cmd = exec.CommandContext(ctx, s.bin, args...)
+	args = slices.Concat(a.prefix, []string{s.bin}, args)
+	a.cmd = exec.CommandContext(ctx, args[0], args[1:]...)
 	a.cmd.Stdout, a.cmd.Stderr = log, log
 	if err := a.cmd.Start(); err != nil {
 		return nil, err
