@@ -221,6 +221,9 @@ func TestOnlyTargetsSyncABuiltinQuery(t *testing.T) {
 			if got, want := h.node.Info()["disk"][persist.JournalFile] != "", h == b; got != want {
 				t.Errorf("%s has synced its journal: %t, want %t", h.name, got, want)
 			}
+			if got, want := h.node.QueryTime() > 1, h == b; got != want {
+				t.Errorf("%s has a new clock to store: %t, want %t", h.name, got, want)
+			}
 		}
 	})
 }

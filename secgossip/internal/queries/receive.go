@@ -180,7 +180,9 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 		return cmp.Or(err, errDuplicate)
 	}
 	x.counts.acceptedQueries.Add(1)
-	x.config.Clocks.WitnessQuery(query.LTime)
+	if h.isForThisNode || !isBuiltin(query) { // a changed clock costs a disk sync too
+		x.config.Clocks.WitnessQuery(query.LTime)
+	}
 	x.verifiedDigests.Add(raw) // gossip will send it back to this node
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
 	if h.isForThisNode {
@@ -189,19 +191,22 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	return nil
 }
 
+// isBuiltin reports whether agents answer a query themselves.
+func isBuiltin(query Query) bool { return strings.HasPrefix(query.Name, "_") }
+
 // recordQuery records a query in the journal, and reports whether it is new. A built-in query runs no handler, so its
 // replay after a restart changes nothing. Therefore only its targets sync it. If the write fails, recordQuery records it
 // in memory, so that a host with a full disk still reports its rollback.
 func (x *Exchange) recordQuery(query Query, isTarget bool) (fresh bool, err error) {
-	isBuiltin, entries := strings.HasPrefix(query.Name, "_"), []persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}}
-	if isBuiltin && !isTarget {
+	entries := []persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}}
+	if isBuiltin(query) && !isTarget {
 		var results []bool
 		results, err = x.journal.AcceptWithoutSync(entries, x.config.Now())
 		fresh = err == nil && results[0]
 	} else {
 		fresh, err = x.journal.Accept(query.ID, query.Expires, x.config.Now())
 	}
-	if err == nil || !isBuiltin || errors.Is(err, persist.ErrBusy) {
+	if err == nil || !isBuiltin(query) || errors.Is(err, persist.ErrBusy) {
 		return fresh, err
 	}
 	x.journal.Remember(entries)
