@@ -65,7 +65,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 		}
 	}
 	for _, name := range allMatches(`(?m)^  rpc (\w+)\(`, contract) {
-		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList", "SetValue", "ListValues"} // calls without a Serf equivalent
+		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList", "SetValue", "ListValues", "ListEnrollments", "ListAuditRecords", "SyncAuditLog"} // calls without a Serf equivalent
 		if !slices.Contains(calls, name) && !slices.Contains(ours, name) {
 			t.Errorf("serf.md does not name %s", name)
 		}

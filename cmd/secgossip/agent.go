@@ -134,10 +134,12 @@ func (e *env) warnOfBackupCopies(files *settings.Files) {
 	}
 }
 
+const intervalWithoutEffect = "rotate-every has no effect here, because only keepers rotate the key; set it there"
+
 // warnOfKeeperSettings warns of a setting that only a keeper uses. It is no mistake, because hosts may share settings.
 func (e *env) warnOfKeeperSettings(home homedir.Home, values settings.Values) {
 	if values.Text("rotate-every") != "" && !home.IsEmpty() && !home.HasIssuer() {
-		e.warn("rotate-every has no effect here, because only keepers rotate the gossip key; set it on the keepers")
+		e.warn(intervalWithoutEffect)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,11 +14,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -25,53 +28,62 @@ import (
 )
 
 func newAuditCmd(e *env) *cobra.Command {
-	return newGroupCmd("audit", "Show or verify the audit log of this host", "  secgossip audit show --since 24h",
+	return newGroupCmd("audit", "Show or verify audit logs", "  secgossip audit show --since 24h",
 		newAuditShowCmd(e), newAuditVerifyCmd(e))
 }
 
 func newAuditShowCmd(e *env) *cobra.Command {
 	var since time.Duration
-	var by, name string
-	var refused bool
+	var filter audit.Filter
+	var isForAllAgents bool
 	cmd := &cobra.Command{
 		Use:     "show",
 		Short:   "List the changes and refusals in the audit log",
 		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
-		RunE: func(*cobra.Command, []string) error {
-			if _, err := path.Match(name, ""); err != nil {
-				return fmt.Errorf("%w: --name %q: %w", session.ErrUsage, name, err)
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			if _, err := path.Match(filter.Name, ""); err != nil {
+				return fmt.Errorf("%w: --name %q: %w", session.ErrUsage, filter.Name, err)
 			}
-			begin := time.Time{}
 			if since > 0 {
-				begin = time.Now().Add(-since)
+				filter.Since = time.Now().Add(-since)
 			}
-			named, first := by == "", make(map[string]string) // first token of each client name
-			_, _, err := e.readAudit(func(r audit.Record, _ audit.Hash) error {
-				isBy := r.Actor == by || r.Token == by
-				named = named || isBy
-				if first[r.Actor] == "" {
-					first[r.Actor] = r.Token
-				}
-				fits, _ := path.Match(name, r.Name)
-				if r.Time.Before(begin) || by != "" && !isBy || name != "" && !fits || refused && r.Result == "" {
-					return nil
-				}
-				return e.printRecord(r, func() string {
-					return auditLine(r, r.Token != first[r.Actor] && r.Token != "")
-				})
-			})
-			if err == nil && !named {
-				e.warn(fmt.Sprintf("no record names a client or node %.64q", by))
+			if !isForAllAgents && !home.HasClientAlone() {
+				return e.showAuditOfHost(cmd.Context(), filter)
 			}
-			return err
-		},
+			e.isForCluster = true
+			return session.Use(e.connect, func(s *session.Session) error { return e.showAuditOfAgents(cmd.Context(), s, filter) })
+		}),
 	}
 	flags := cmd.Flags()
 	flags.DurationVar(&since, "since", 0, "show only records from the last `DURATION`, such as 24h (default all)")
-	flags.StringVar(&by, "by", "", "show only actions of this `CLIENT`, node or token ID")
-	flags.StringVar(&name, "name", "", "show only records about the event or node `NAME`; * matches any text")
-	flags.BoolVar(&refused, "refused", false, "show only refusals and problems")
+	flags.StringVar(&filter.By, "by", "", "show only actions of this `CLIENT`, node or token ID")
+	flags.StringVar(&filter.Name, "name", "", "show only records about the event or node `NAME`; * matches any text")
+	flags.BoolVar(&filter.IsRefused, "refused", false, "show only refusals and problems")
+	flags.BoolVar(&isForAllAgents, "all-agents", false, "merge the logs of all agents of this client")
 	return cmd
+}
+
+// showAuditOfHost prints the records in the files of this host.
+func (e *env) showAuditOfHost(ctx context.Context, filter audit.Filter) error {
+	if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
+		agent := client.OpenSocket(socket)
+		// An older agent writes its records within a second, and `status` reports a failed write.
+		_, _ = rpc.CallWithTimeout(ctx, e.timeout, agent.SyncAuditLog, new(secgossipv1.SyncAuditLogRequest))
+		agent.Close()
+	}
+	isNamed, firstTokens := false, make(map[string]string)
+	_, _, err := e.readAudit(func(r audit.Record, _ audit.Hash) error {
+		isNamed = isNamed || audit.Filter{By: filter.By}.Matches(r)
+		firstTokens[r.Actor] = cmp.Or(firstTokens[r.Actor], r.Token)
+		if !filter.Matches(r) {
+			return nil
+		}
+		return e.printRecord(r, func() string { return auditLine(r, r.Token != "" && r.Token != firstTokens[r.Actor]) })
+	})
+	if err == nil && !isNamed {
+		e.warn(fmt.Sprintf("no record names a client or node %.64q", filter.By))
+	}
+	return err
 }
 
 // auditLine formats a record as one line. If another is true, the line includes the token. The caller sets

@@ -60,7 +60,8 @@ func (e *env) connect() (*session.Session, error) {
 	}
 	isOwn := isLocalAddress(addr) && e.rpcAddr == "" && !home.HasClientAlone()
 	s := &session.Session{
-		Client: agent, Operator: operator, Addr: shown, IsLocalAgent: isOwn,
+		Client: agent, Operator: operator, Agents: agents,
+		Addr: shown, IsLocalAgent: isOwn,
 		IsClientOnly: home.HasClientAlone(), OwnSocket: e.ownSocket,
 	}
 	e.reportSkippedAgents(s)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,7 +103,27 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) erro
 	}
 	e.warnOfSilentKeepers(view, req.GetName())
 	e.warnOfEvictedKeeper(ctx, s, view, req)
-	return view.asError()
+	return cmp.Or(c.checkInvited(answer), view.asError())
+}
+
+// checkInvited returns an error if --with-invited has left invited identities valid. Without that flag, it only warns
+// if the hosts of an invitation are unknown.
+func (c *revokeCommand) checkInvited(answer *secgossipv1.RevokeNameResponse) error {
+	name := term.SafeText(c.req.GetName())
+	isUnknown := rpcauth.IsInvitation(name) && !answer.GetHasInvitation() && c.req.GetVerb() != "unban"
+	where := problem.Do("repeat this at the upgraded keeper that printed the invitation, or find its hosts with {}",
+		problem.Here("secgossip pki list"))
+	switch {
+	case isUnknown && c.isRecursive:
+		return problem.New(fmt.Errorf("%s is only closed, because its hosts are unknown here", name), "{}", where)
+	case isUnknown:
+		c.e.warn("{} is only closed, because its hosts are unknown here; {}", name, where)
+	case c.isRecursive && len(answer.GetInvited()) > 0:
+		return problem.New(fmt.Errorf("only %s is locked out, and the identities that it has let in stay valid: %s",
+			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "the agent's log has the reason"))),
+			"evict the identities that you do not trust one by one")
+	}
+	return nil
 }
 
 // revokeSigned sends the agent a host's revocations, which the root key has signed. Unless --host is set or the verb
@@ -148,8 +169,8 @@ func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 
 func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 	if len(view.SilentKeepers) > 0 {
-		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when "+
-			"these keepers are reachable and upgraded", term.SafeText(name),
+		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: an upgraded keeper "+
+			"follows up when they are back, and its status warns until then", term.SafeText(name),
 			term.SafeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,8 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -153,10 +152,19 @@ func (e *env) rotateEpoch(ctx context.Context, s *session.Session, req *secgossi
 		for _, name := range view.MissingNodes {
 			progress.MarkNotReached(term.SafeText(name))
 		}
-		term.WriteTable(w, progress.Rows())
+		rows := progress.Rows()
+		if req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_UNSPECIFIED && !req.GetDryRun() {
+			for _, row := range rows[1:] {
+				if !slices.Contains(view.MissingNodes, row[0]) {
+					row[1] = "done"
+				}
+			}
+		}
+		term.WriteTable(w, rows)
 	})
 	return cmp.Or(err, session.SilentNodesError(view.MissingNodes,
-		"no action needed: nodes that come back fetch the key from the first member they meet"))
+		"a host that is off fetches the key when it is back. If a host is alive, {} shows why it lacks the key",
+		problem.Here("secgossip status")))
 }
 
 func detailSuffix(text string) string {
@@ -178,6 +186,9 @@ func rotationStepVerb(step secgossipv1.RotationStep) string {
 
 func (e *env) describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysRequest) {
 	took := fmt.Sprintf("on %d nodes after %d ms", v.UsingCount, v.DurationMS)
+	if v.UsingCount == 1 {
+		took = fmt.Sprintf("on 1 node after %d ms", v.DurationMS)
+	}
 	switch {
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
@@ -194,88 +205,4 @@ func (e *env) describeRotation(w io.Writer, v summaryView, req *secgossipv1.Rota
 		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n",
 			v.Epoch, term.SafeText(v.Fingerprint), took, v.PreviousEpoch)
 	}
-}
-
-// epochView is one epoch (a numbered gossip key) in the JSON output of `keys list`.
-type epochView struct {
-	Number      uint64    `json:"number"`
-	IsPrimary   bool      `json:"primary"`
-	State       string    `json:"state"`
-	CreatedAt   time.Time `json:"created"`
-	Fingerprint string    `json:"fingerprint"`
-	HeldBy      uint32    `json:"held_by"`
-	SealedCount uint64    `json:"sealed"`
-}
-
-func newKeysListCmd(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use:     "list",
-		Short:   "List the agent's epochs, without the secret keys",
-		Example: "  secgossip keys list --json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
-				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
-				if err != nil {
-					return err
-				}
-				views := lists.Convert(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
-					return epochView{
-						Number: k.GetNumber(), IsPrimary: k.GetPrimary(),
-						State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
-						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), SealedCount: k.GetSealed(),
-					}
-				})
-				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) {
-					term.WriteTable(w, epochRows(views))
-				})
-			})
-		},
-	}
-}
-
-func epochRows(views []epochView) [][]string {
-	return term.TableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
-		views, func(v epochView) []string {
-			return []string{
-				fmt.Sprint(v.Number), term.SafeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
-				term.SafeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount),
-			}
-		})
-}
-
-func newKeysStatusCmd(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use:     "status",
-		Short:   "Show the epoch of each node and the acting keeper",
-		Example: "  secgossip keys status",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
-				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
-				if err != nil {
-					return err
-				}
-				view := cluster.KeysStatusOf(answer, time.Now())
-				return e.printResult(view, func(w io.Writer) { printKeysStatus(w, view) })
-			})
-		},
-	}
-}
-
-func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
-	age := time.Duration(v.AgeSeconds) * time.Second
-	if v.PrimaryEpoch == 0 {
-		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
-	} else {
-		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, term.SafeText(v.Fingerprint), age)
-	}
-	if v.Keeper == "" {
-		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
-	} else {
-		fmt.Fprintf(w, "%s rotates when it is %s old.\n", term.SafeText(v.Keeper),
-			time.Duration(v.RotateEveryS)*time.Second)
-	}
-	term.WriteTable(w, term.TableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes,
-		func(n cluster.NodeEpoch) []string {
-			return []string{term.SafeText(n.Node), term.SafeText(n.Status), fmt.Sprint(n.Epoch), n.State}
-		}))
 }

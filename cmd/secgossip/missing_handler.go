@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
@@ -95,4 +96,22 @@ func (search handlerSearch) findSimilarName() string {
 		}
 	}
 	return ""
+}
+
+// typoWarner is an RPC client that warns if the agent has a handler only for a name that resembles the fired name.
+type typoWarner struct {
+	secgossipv1connect.AgentServiceClient
+	e    *env
+	name string
+}
+
+func (w typoWarner) FireEvent(
+	ctx context.Context, req *secgossipv1.FireEventRequest,
+) (*secgossipv1.FireEventResponse, error) {
+	answer, err := w.AgentServiceClient.FireEvent(ctx, req)
+	if similar := answer.GetSimilarName(); similar != "" {
+		w.e.warn("no handler of this agent matches {}. Do you mean {}? With --wait=done, you see all hosts",
+			w.name, term.SafeText(similar))
+	}
+	return answer, err
 }

@@ -195,5 +195,5 @@ func newIssueClientCmd(e *env) *cobra.Command {
 
 // warnOfUnlistedClient warns that a new client could not be recorded for `pki list`.
 func (e *env) warnOfUnlistedClient(err error) {
-	e.warn("{} will not show this client: {}", problem.Here("secgossip pki list"), err)
+	e.warn("{} will not show this identity: {}", problem.Here("secgossip pki list"), err)
 }

@@ -35,6 +35,14 @@ type identityView struct {
 	EndsSoon    bool            `json:"ends_soon,omitempty"` // a client that expires within 30 days
 	Status      string          `json:"status,omitempty"`
 	Fingerprint string          `json:"principal_key"`
+	Inviter     string          `json:"invited_by,omitempty"`
+}
+
+// identitiesView is the JSON output of `pki list`.
+type identitiesView struct {
+	Identities    []identityView `json:"identities"`
+	IsPartial     bool           `json:"partial,omitempty"`
+	SilentKeepers []string       `json:"silent_keepers,omitempty"`
 }
 
 func newPKIListCmd(e *env) *cobra.Command {
@@ -63,12 +71,74 @@ func newPKIListCmd(e *env) *cobra.Command {
 				}
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
 				markRevokedKeys(views, home.InvalidatedKeys(dir, tokens, time.Now()))
-				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) {
-					term.WriteTable(w, identityRows(views))
-				})
+				view := identitiesView{Identities: views}
+				if reason := view.addEnrollments(ctx, s); reason != "" {
+					view.IsPartial = true
+					defer e.warn("this list is partial: {}", reason)
+				}
+				return e.printResult(view, func(w io.Writer) { term.WriteTable(w, identityRows(view.Identities)) })
 			})
 		},
 	}
+}
+
+// addEnrollments adds the identities that any keeper has issued. It returns why the list stays partial, or "".
+func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Session) (reason string) {
+	const omitted = "it lacks the clients of other hosts, and hosts that never started"
+	if !s.IsGranted(rpcauth.Admin) {
+		return omitted + ". The whole list needs the grant admin"
+	}
+	answer, err := s.ListEnrollments(ctx, new(secgossipv1.ListEnrollmentsRequest))
+	if err != nil {
+		return omitted + ". The whole list needs an upgraded keeper: " + describeNewCallError(err)
+	}
+	rowsByKey := make(map[string][]int)
+	for i, v := range view.Identities {
+		rowsByKey[v.Fingerprint] = append(rowsByKey[v.Fingerprint], i)
+	}
+	for _, enrollment := range answer.GetEnrollments() {
+		enrolled, rows := enrolledView(enrollment), rowsByKey[enrollment.GetPrincipalKey()]
+		for _, i := range rows {
+			view.Identities[i].Inviter = enrolled.Inviter
+		}
+		// The tokens on this host have their own rows, unless another keeper has renewed an evicted token.
+		if !slices.ContainsFunc(rows, func(i int) bool {
+			return !enrollment.GetClient() || view.Identities[i].Name == enrolled.Name &&
+				(view.Identities[i].Status != "evicted" || enrollment.GetRevoked())
+		}) {
+			view.Identities = append(view.Identities, enrolled)
+		}
+	}
+	kinds := []string{"root", "issuer", "node", "client"}
+	slices.SortStableFunc(view.Identities, func(a, b identityView) int {
+		if a.Kind == "client" && b.Kind == "client" { // the other rows have the same order at each keeper
+			return strings.Compare(a.Name, b.Name)
+		}
+		return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind)
+	})
+	if view.SilentKeepers = answer.GetSilent(); len(view.SilentKeepers) > 0 {
+		return "these keepers did not answer: " + term.SafeText(strings.Join(view.SilentKeepers, ", "))
+	}
+	return ""
+}
+
+// enrolledView returns the row for an identity that is no member, and has no token on this host.
+func enrolledView(e *secgossipv1.Enrollment) identityView {
+	v := identityView{
+		Kind: kindText(e.GetClient()), Name: e.GetName(), Fingerprint: e.GetPrincipalKey(), Inviter: e.GetBy(),
+		SignedAt: e.GetCertificate().GetSigned().AsTime(), ExpiresAt: e.GetCertificate().GetUntil().AsTime(),
+	}
+	v.SecondsLeft = int64(time.Until(v.ExpiresAt).Seconds())
+	for _, grant := range e.GetGrants() {
+		v.Grants = append(v.Grants, rpcauth.Grant(grant))
+	}
+	switch {
+	case e.GetRevoked():
+		v.Status = "evicted"
+	case !e.GetClient():
+		v.Status = "no member"
+	}
+	return v
 }
 
 // identitiesOf combines the CAs and members that the agent knows with the tokens that this host has issued.
@@ -146,7 +216,7 @@ func isNameOfToken(name string, t *rpcauth.Token) bool {
 }
 
 func identityRows(views []identityView) [][]string {
-	rows := [][]string{{"KIND", "NAME", "RIGHTS", "LEFT", "UNTIL", "STATUS", "KEY", "TOKEN"}}
+	rows := [][]string{{"KIND", "NAME", "RIGHTS", "LEFT", "UNTIL", "STATUS", "KEY", "TOKEN", "INVITED BY"}}
 	for _, v := range views {
 		left, until := "", ""
 		if !v.ExpiresAt.IsZero() {
@@ -155,6 +225,7 @@ func identityRows(views []identityView) [][]string {
 		rows = append(rows, []string{
 			term.SafeText(v.Kind), term.SafeText(v.Name), term.SafeText(v.rights()), left, until,
 			term.SafeText(v.Status), term.SafeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
+			term.SafeText(v.Inviter),
 		})
 	}
 	return rows

@@ -107,7 +107,8 @@ type rootMember struct {
 	State   string `json:"state"`
 	Problem string `json:"problem,omitempty"`
 
-	report *succession.State // the member's reply; nil if it has not answered
+	report   *succession.State // the member's reply; nil if it has not answered
+	isKeeper bool
 }
 
 // The states of a member during a rotation of the root key, in chronological order.
@@ -174,8 +175,8 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session.Session) er
 		}
 		if len(missing) > 0 {
 			return errors.Join(r.printRotation(trust, members, missing), session.SilentNodesError(missing,
-				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME; they "+
-					"then follow later"))
+				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME. "+
+					"An ordinary host then follows later, but a keeper must be issued again"))
 		}
 	}
 	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
@@ -204,7 +205,8 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session.Session) er
 	}
 	return errors.Join(r.printRotation(trust, members, missing),
 		session.SilentNodesError(missing,
-			"no action needed: hosts that come back learn of it from the first member they meet"))
+			"hosts that come back learn of it from the first member they meet. For a keeper, {}",
+			problem.RootMissed.Fix.With("NAME")))
 }
 
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
@@ -266,7 +268,7 @@ func (r *rootRotation) fetchRotationProgress(
 	}
 	listed := cluster.MembersOf(answer.GetMembers())
 	for _, m := range listed {
-		if !m.IsGone() {
+		if m.IsExpected() {
 			members = append(members, rootMember{Node: m.Name, Status: m.Status, State: rootNotReached})
 		}
 	}
@@ -283,6 +285,9 @@ func (r *rootRotation) fetchRotationProgress(
 	}
 	mayBeProgram, isReached := make(map[string]bool), make(map[string]bool)
 	for _, m := range answer.GetMembers() {
+		if i := slices.IndexFunc(members, func(other rootMember) bool { return other.Node == m.GetName() }); i >= 0 {
+			members[i].isKeeper = m.GetKeeper()
+		}
 		// The new root key must sign the issuing key of a keeper, so a keeper has to answer.
 		if !m.GetKeeper() && outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease()) {
 			mayBeProgram[m.GetName()] = true
@@ -329,10 +334,16 @@ func (r *rootRotation) fetchRotationProgress(
 func (r *rootRotation) isOlderProgram(node string) bool { return r.programs[node] >= 2 }
 
 // checkSkippedNodes returns a usage error if --without names no member, because a typo would skip the wrong host.
+// It warns of a skipped keeper.
 func (r *rootRotation) checkSkippedNodes(members []rootMember) error {
 	for _, name := range r.skippedNodes {
-		if !slices.ContainsFunc(members, func(m rootMember) bool { return m.Node == name }) {
+		i := slices.IndexFunc(members, func(m rootMember) bool { return m.Node == name })
+		if i < 0 {
 			return fmt.Errorf("%w: --without %.64q: no member has this name", session.ErrUsage, name)
+		}
+		if members[i].isKeeper && members[i].report == nil {
+			r.e.warn("{} is a keeper, and cannot follow the new root key later. When it is back, {}",
+				term.SafeText(name), problem.RootMissed.Fix.With(name))
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -30,6 +31,11 @@ func newReloadCmd(e *env) *cobra.Command {
 				answer, err := s.Reload(ctx, new(secgossipv1.ReloadRequest))
 				if err != nil {
 					return err
+				}
+				if slices.Contains(answer.GetSettings(), "rotate-every") {
+					if keys, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest)); err == nil && !keys.GetIsKeeper() {
+						e.warn(intervalWithoutEffect)
+					}
 				}
 				return e.printReload(answer.GetAdded(), answer.GetRemoved(),
 					answer.GetChanged(), answer.GetSettings(), answer.GetRestart())

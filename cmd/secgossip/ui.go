@@ -42,6 +42,9 @@ func newUICmd(e *env) *cobra.Command {
 				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
 					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
 				},
+				Security: func(ctx context.Context) []ui.Table {
+					return console.ReadSecurity(ctx, s, console.BrowserViewOf(w.Snapshot(), canFire).Node)
+				},
 				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
 					return performBrowserAction(ctx, s, action, input)
 				},

@@ -30,7 +30,7 @@ var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListRunsProcedure, secgossipv1connect.AgentServiceReloadProcedure,
 	secgossipv1connect.AgentServiceProbeMembersProcedure, secgossipv1connect.AgentServiceListProblemsProcedure,
 	secgossipv1connect.AgentServiceTakeTrustListProcedure, secgossipv1connect.AgentServiceListValuesProcedure,
-	secgossipv1connect.AgentServiceLeaveProcedure,
+	secgossipv1connect.AgentServiceLeaveProcedure, secgossipv1connect.AgentServiceSyncAuditLogProcedure,
 }
 
 // maxHostConnections limits the concurrent connections on the host socket. Further callers wait.

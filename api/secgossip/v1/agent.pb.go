@@ -16,12 +16,13 @@
 package secgossipv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -153,8 +154,10 @@ type FireEventResponse struct {
 	Ltime uint64 `protobuf:"varint,2,opt,name=ltime,proto3" json:"ltime,omitempty"`
 	// True if a value with the event's name exists, and its text differs from the payload.
 	DiffersFromValue bool `protobuf:"varint,3,opt,name=differs_from_value,json=differsFromValue,proto3" json:"differs_from_value,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If no handler of this agent matches the event: a similar name that has a handler, or empty.
+	SimilarName   string `protobuf:"bytes,4,opt,name=similar_name,json=similarName,proto3" json:"similar_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FireEventResponse) Reset() {
@@ -206,6 +209,13 @@ func (x *FireEventResponse) GetDiffersFromValue() bool {
 		return x.DiffersFromValue
 	}
 	return false
+}
+
+func (x *FireEventResponse) GetSimilarName() string {
+	if x != nil {
+		return x.SimilarName
+	}
+	return ""
 }
 
 // FireEventsRequest carries events. The request has at most 64 KiB.
@@ -1803,7 +1813,11 @@ type ListKeysResponse struct {
 	// How long an epoch is used, in seconds, by the settings of the answering agent.
 	RotateEveryS uint64 `protobuf:"varint,3,opt,name=rotate_every_s,json=rotateEveryS,proto3" json:"rotate_every_s,omitempty"`
 	// The epoch of each member that has not left permanently.
-	Nodes         []*NodeEpoch `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*NodeEpoch `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The name of the answering agent's node. Earlier versions omit it.
+	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	// Whether that node is a keeper. Otherwise rotate_every_s has no effect.
+	IsKeeper      bool `protobuf:"varint,6,opt,name=is_keeper,json=isKeeper,proto3" json:"is_keeper,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1864,6 +1878,20 @@ func (x *ListKeysResponse) GetNodes() []*NodeEpoch {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *ListKeysResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListKeysResponse) GetIsKeeper() bool {
+	if x != nil {
+		return x.IsKeeper
+	}
+	return false
 }
 
 // NodeEpoch holds the epoch that a node uses, as observed by the answering agent.
@@ -2220,9 +2248,13 @@ type RevokeNameResponse struct {
 	CallerStays bool `protobuf:"varint,6,opt,name=caller_stays,json=callerStays,proto3" json:"caller_stays,omitempty"`
 	// If the name is unknown: the name of a node or client that is spelled almost the same. Empty if
 	// there is none.
-	Nearest       string `protobuf:"bytes,7,opt,name=nearest,proto3" json:"nearest,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Nearest string `protobuf:"bytes,7,opt,name=nearest,proto3" json:"nearest,omitempty"`
+	// Whether the name is an invitation of this keeper. Then invited lists its hosts.
+	HasInvitation bool `protobuf:"varint,8,opt,name=has_invitation,json=hasInvitation,proto3" json:"has_invitation,omitempty"`
+	// Why with_invited has not evicted the invited identities; usually empty.
+	InvitedRefusal string `protobuf:"bytes,9,opt,name=invited_refusal,json=invitedRefusal,proto3" json:"invited_refusal,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RevokeNameResponse) Reset() {
@@ -2304,6 +2336,20 @@ func (x *RevokeNameResponse) GetNearest() string {
 	return ""
 }
 
+func (x *RevokeNameResponse) GetHasInvitation() bool {
+	if x != nil {
+		return x.HasInvitation
+	}
+	return false
+}
+
+func (x *RevokeNameResponse) GetInvitedRefusal() string {
+	if x != nil {
+		return x.InvitedRefusal
+	}
+	return ""
+}
+
 // Enrollment describes a node or a client that a keeper has enrolled.
 type Enrollment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2318,7 +2364,11 @@ type Enrollment struct {
 	// The client that created the invitation; empty if that was not recorded.
 	By string `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`
 	// The grants of a client.
-	Grants        []string `protobuf:"bytes,6,rep,name=grants,proto3" json:"grants,omitempty"`
+	Grants []string `protobuf:"bytes,6,rep,name=grants,proto3" json:"grants,omitempty"`
+	// The latest certificate. Only ListEnrollments sets this field and the next.
+	Certificate *Certificate `protobuf:"bytes,7,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// Whether a revocation or a trust list has ended the identity.
+	Revoked       bool `protobuf:"varint,8,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2393,6 +2443,20 @@ func (x *Enrollment) GetGrants() []string {
 		return x.Grants
 	}
 	return nil
+}
+
+func (x *Enrollment) GetCertificate() *Certificate {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+func (x *Enrollment) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
 }
 
 // ListRevocationsRequest has no fields.
@@ -2716,7 +2780,11 @@ type Epoch struct {
 	HeldBy uint32 `protobuf:"varint,6,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	// The number of datagrams that the live members have encrypted with the epoch since each started,
 	// according to the answering agent's data.
-	Sealed        uint64 `protobuf:"varint,7,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Sealed uint64 `protobuf:"varint,7,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	// The keeper that signed the epoch; empty if that is not known.
+	Keeper string `protobuf:"bytes,8,opt,name=keeper,proto3" json:"keeper,omitempty"`
+	// Why the keeper created the epoch, as in SECGOSSIP_EPOCH_REASON of handlers.
+	Reason        string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2798,6 +2866,20 @@ func (x *Epoch) GetSealed() uint64 {
 		return x.Sealed
 	}
 	return 0
+}
+
+func (x *Epoch) GetKeeper() string {
+	if x != nil {
+		return x.Keeper
+	}
+	return ""
+}
+
+func (x *Epoch) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 // ListHandlersRequest has no fields.
@@ -5628,6 +5710,454 @@ func (x *InviteResponse) GetEndpoints() []string {
 	return nil
 }
 
+// ListEnrollmentsRequest has no fields.
+type ListEnrollmentsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListEnrollmentsRequest) Reset() {
+	*x = ListEnrollmentsRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListEnrollmentsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListEnrollmentsRequest) ProtoMessage() {}
+
+func (x *ListEnrollmentsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListEnrollmentsRequest.ProtoReflect.Descriptor instead.
+func (*ListEnrollmentsRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
+}
+
+// ListEnrollmentsResponse lists the identities that keepers have issued.
+type ListEnrollmentsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The identities that have not expired, or that can still renew.
+	Enrollments []*Enrollment `protobuf:"bytes,1,rep,name=enrollments,proto3" json:"enrollments,omitempty"`
+	// The keepers that did not answer. Their latest enrollments may be missing.
+	Silent        []string `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListEnrollmentsResponse) Reset() {
+	*x = ListEnrollmentsResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListEnrollmentsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListEnrollmentsResponse) ProtoMessage() {}
+
+func (x *ListEnrollmentsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListEnrollmentsResponse.ProtoReflect.Descriptor instead.
+func (*ListEnrollmentsResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *ListEnrollmentsResponse) GetEnrollments() []*Enrollment {
+	if x != nil {
+		return x.Enrollments
+	}
+	return nil
+}
+
+func (x *ListEnrollmentsResponse) GetSilent() []string {
+	if x != nil {
+		return x.Silent
+	}
+	return nil
+}
+
+// ListAuditRecordsRequest selects audit records. An unset field selects all records.
+type ListAuditRecordsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time of the oldest record.
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The client, node or token id that has acted.
+	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	// The event or identity that the record is about; * matches any text.
+	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	// The kind of record, such as event or epoch.
+	What string `protobuf:"bytes,4,opt,name=what,proto3" json:"what,omitempty"`
+	// Whether to select only refusals.
+	Refused bool `protobuf:"varint,5,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The maximum number of records, up to the default of 2,000.
+	Limit         uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAuditRecordsRequest) Reset() {
+	*x = ListAuditRecordsRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAuditRecordsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAuditRecordsRequest) ProtoMessage() {}
+
+func (x *ListAuditRecordsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAuditRecordsRequest.ProtoReflect.Descriptor instead.
+func (*ListAuditRecordsRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *ListAuditRecordsRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ListAuditRecordsRequest) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *ListAuditRecordsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListAuditRecordsRequest) GetWhat() string {
+	if x != nil {
+		return x.What
+	}
+	return ""
+}
+
+func (x *ListAuditRecordsRequest) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *ListAuditRecordsRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// ListAuditRecordsResponse holds audit records of one agent.
+type ListAuditRecordsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the agent's node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The latest matching records, oldest first.
+	Records []*AuditRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
+	// Whether the limit has excluded older records.
+	Cut bool `protobuf:"varint,3,opt,name=cut,proto3" json:"cut,omitempty"`
+	// Why the agent could not read all records; usually empty.
+	Damage        string `protobuf:"bytes,4,opt,name=damage,proto3" json:"damage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAuditRecordsResponse) Reset() {
+	*x = ListAuditRecordsResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAuditRecordsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAuditRecordsResponse) ProtoMessage() {}
+
+func (x *ListAuditRecordsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAuditRecordsResponse.ProtoReflect.Descriptor instead.
+func (*ListAuditRecordsResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *ListAuditRecordsResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListAuditRecordsResponse) GetRecords() []*AuditRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *ListAuditRecordsResponse) GetCut() bool {
+	if x != nil {
+		return x.Cut
+	}
+	return false
+}
+
+func (x *ListAuditRecordsResponse) GetDamage() string {
+	if x != nil {
+		return x.Damage
+	}
+	return ""
+}
+
+// AuditRecord is one entry of an audit log.
+type AuditRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The position in the log, or 0 if the record is not on disk yet.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// When the agent made the record.
+	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	// The kind of record, such as event, query, epoch or the name of a call.
+	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`
+	// The client or node that has acted.
+	By string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
+	// The id of the client's token.
+	Token string `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
+	// The event or identity that the record is about.
+	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
+	// The reason for a refusal; empty on success.
+	Result string `protobuf:"bytes,7,opt,name=result,proto3" json:"result,omitempty"`
+	// Further facts, such as the caller's address.
+	Detail string `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The number of events in this record; 0 means one.
+	Count         uint32 `protobuf:"varint,9,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditRecord) Reset() {
+	*x = AuditRecord{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditRecord) ProtoMessage() {}
+
+func (x *AuditRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
+func (*AuditRecord) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *AuditRecord) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *AuditRecord) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *AuditRecord) GetWhat() string {
+	if x != nil {
+		return x.What
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *AuditRecord) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// SyncAuditLogRequest has no fields.
+type SyncAuditLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncAuditLogRequest) Reset() {
+	*x = SyncAuditLogRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncAuditLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncAuditLogRequest) ProtoMessage() {}
+
+func (x *SyncAuditLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncAuditLogRequest.ProtoReflect.Descriptor instead.
+func (*SyncAuditLogRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
+}
+
+// SyncAuditLogResponse has no fields.
+type SyncAuditLogResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncAuditLogResponse) Reset() {
+	*x = SyncAuditLogResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncAuditLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncAuditLogResponse) ProtoMessage() {}
+
+func (x *SyncAuditLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncAuditLogResponse.ProtoReflect.Descriptor instead.
+func (*SyncAuditLogResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
+}
+
 // ListInvitationsRequest has no fields.
 type ListInvitationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5637,7 +6167,7 @@ type ListInvitationsRequest struct {
 
 func (x *ListInvitationsRequest) Reset() {
 	*x = ListInvitationsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +6179,7 @@ func (x *ListInvitationsRequest) String() string {
 func (*ListInvitationsRequest) ProtoMessage() {}
 
 func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +6192,7 @@ func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsRequest.ProtoReflect.Descriptor instead.
 func (*ListInvitationsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
 }
 
 // ListInvitationsResponse lists open invitations.
@@ -5678,7 +6208,7 @@ type ListInvitationsResponse struct {
 
 func (x *ListInvitationsResponse) Reset() {
 	*x = ListInvitationsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5690,7 +6220,7 @@ func (x *ListInvitationsResponse) String() string {
 func (*ListInvitationsResponse) ProtoMessage() {}
 
 func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5703,7 +6233,7 @@ func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsResponse.ProtoReflect.Descriptor instead.
 func (*ListInvitationsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListInvitationsResponse) GetInvitations() []*OpenInvitation {
@@ -5747,7 +6277,7 @@ type OpenInvitation struct {
 
 func (x *OpenInvitation) Reset() {
 	*x = OpenInvitation{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +6289,7 @@ func (x *OpenInvitation) String() string {
 func (*OpenInvitation) ProtoMessage() {}
 
 func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +6302,7 @@ func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenInvitation.ProtoReflect.Descriptor instead.
 func (*OpenInvitation) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *OpenInvitation) GetId() string {
@@ -5849,7 +6379,7 @@ type RenewClientRequest struct {
 
 func (x *RenewClientRequest) Reset() {
 	*x = RenewClientRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5861,7 +6391,7 @@ func (x *RenewClientRequest) String() string {
 func (*RenewClientRequest) ProtoMessage() {}
 
 func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5874,7 +6404,7 @@ func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientRequest.ProtoReflect.Descriptor instead.
 func (*RenewClientRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RenewClientRequest) GetRenewal() []byte {
@@ -5895,7 +6425,7 @@ type RenewClientResponse struct {
 
 func (x *RenewClientResponse) Reset() {
 	*x = RenewClientResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5907,7 +6437,7 @@ func (x *RenewClientResponse) String() string {
 func (*RenewClientResponse) ProtoMessage() {}
 
 func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5920,7 +6450,7 @@ func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientResponse.ProtoReflect.Descriptor instead.
 func (*RenewClientResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RenewClientResponse) GetAnswer() []byte {
@@ -5941,7 +6471,7 @@ type ReplaceRootRequest struct {
 
 func (x *ReplaceRootRequest) Reset() {
 	*x = ReplaceRootRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5953,7 +6483,7 @@ func (x *ReplaceRootRequest) String() string {
 func (*ReplaceRootRequest) ProtoMessage() {}
 
 func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5966,7 +6496,7 @@ func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRootRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ReplaceRootRequest) GetCertificates() [][]byte {
@@ -5985,7 +6515,7 @@ type ReplaceRootResponse struct {
 
 func (x *ReplaceRootResponse) Reset() {
 	*x = ReplaceRootResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5997,7 +6527,7 @@ func (x *ReplaceRootResponse) String() string {
 func (*ReplaceRootResponse) ProtoMessage() {}
 
 func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6010,7 +6540,7 @@ func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceRootResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
 }
 
 // ListProblemsRequest has no fields.
@@ -6022,7 +6552,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6564,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6577,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
 }
 
 // ListProblemsResponse lists the current problems.
@@ -6061,7 +6591,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6073,7 +6603,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6086,7 +6616,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -6130,7 +6660,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6142,7 +6672,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6155,7 +6685,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Problem) GetNodes() []string {
@@ -6237,7 +6767,7 @@ type FetchTrustRequest struct {
 
 func (x *FetchTrustRequest) Reset() {
 	*x = FetchTrustRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6779,7 @@ func (x *FetchTrustRequest) String() string {
 func (*FetchTrustRequest) ProtoMessage() {}
 
 func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6792,7 @@ func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustRequest.ProtoReflect.Descriptor instead.
 func (*FetchTrustRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
 }
 
 // FetchTrustResponse holds signed data that the client verifies itself, and the addresses that the
@@ -6288,7 +6818,7 @@ type FetchTrustResponse struct {
 
 func (x *FetchTrustResponse) Reset() {
 	*x = FetchTrustResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6300,7 +6830,7 @@ func (x *FetchTrustResponse) String() string {
 func (*FetchTrustResponse) ProtoMessage() {}
 
 func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6313,7 +6843,7 @@ func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustResponse.ProtoReflect.Descriptor instead.
 func (*FetchTrustResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *FetchTrustResponse) GetRevocations() [][]byte {
@@ -6374,7 +6904,7 @@ type TakeTrustListRequest struct {
 
 func (x *TakeTrustListRequest) Reset() {
 	*x = TakeTrustListRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6386,7 +6916,7 @@ func (x *TakeTrustListRequest) String() string {
 func (*TakeTrustListRequest) ProtoMessage() {}
 
 func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6399,7 +6929,7 @@ func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListRequest.ProtoReflect.Descriptor instead.
 func (*TakeTrustListRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *TakeTrustListRequest) GetList() []byte {
@@ -6440,7 +6970,7 @@ type TakeTrustListResponse struct {
 
 func (x *TakeTrustListResponse) Reset() {
 	*x = TakeTrustListResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6452,7 +6982,7 @@ func (x *TakeTrustListResponse) String() string {
 func (*TakeTrustListResponse) ProtoMessage() {}
 
 func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6465,7 +6995,7 @@ func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListResponse.ProtoReflect.Descriptor instead.
 func (*TakeTrustListResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *TakeTrustListResponse) GetConfirmed() []string {
@@ -6515,7 +7045,7 @@ type SetValueRequest struct {
 
 func (x *SetValueRequest) Reset() {
 	*x = SetValueRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +7057,7 @@ func (x *SetValueRequest) String() string {
 func (*SetValueRequest) ProtoMessage() {}
 
 func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +7070,7 @@ func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueRequest.ProtoReflect.Descriptor instead.
 func (*SetValueRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SetValueRequest) GetSigned() []byte {
@@ -6589,7 +7119,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +7131,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +7144,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SetValueResponse) GetAccepted() bool {
@@ -6656,7 +7186,7 @@ type ListValuesRequest struct {
 
 func (x *ListValuesRequest) Reset() {
 	*x = ListValuesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6668,7 +7198,7 @@ func (x *ListValuesRequest) String() string {
 func (*ListValuesRequest) ProtoMessage() {}
 
 func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6681,7 +7211,7 @@ func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesRequest.ProtoReflect.Descriptor instead.
 func (*ListValuesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListValuesRequest) GetName() string {
@@ -6718,7 +7248,7 @@ type ListValuesResponse struct {
 
 func (x *ListValuesResponse) Reset() {
 	*x = ListValuesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6730,7 +7260,7 @@ func (x *ListValuesResponse) String() string {
 func (*ListValuesResponse) ProtoMessage() {}
 
 func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6743,7 +7273,7 @@ func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesResponse.ProtoReflect.Descriptor instead.
 func (*ListValuesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListValuesResponse) GetValues() []*Value {
@@ -6820,7 +7350,7 @@ type NodeNames struct {
 
 func (x *NodeNames) Reset() {
 	*x = NodeNames{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6832,7 +7362,7 @@ func (x *NodeNames) String() string {
 func (*NodeNames) ProtoMessage() {}
 
 func (x *NodeNames) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6845,7 +7375,7 @@ func (x *NodeNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeNames.ProtoReflect.Descriptor instead.
 func (*NodeNames) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *NodeNames) GetNames() []string {
@@ -6878,7 +7408,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +7420,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +7433,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{100}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Value) GetName() string {
@@ -7002,7 +7532,7 @@ type ValueProgress struct {
 
 func (x *ValueProgress) Reset() {
 	*x = ValueProgress{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7014,7 +7544,7 @@ func (x *ValueProgress) String() string {
 func (*ValueProgress) ProtoMessage() {}
 
 func (x *ValueProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7027,7 +7557,7 @@ func (x *ValueProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueProgress.ProtoReflect.Descriptor instead.
 func (*ValueProgress) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ValueProgress) GetName() string {
@@ -7188,7 +7718,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7200,7 +7730,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7213,7 +7743,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RunOutput) GetId() string {
@@ -7349,7 +7879,7 @@ type PastRun struct {
 
 func (x *PastRun) Reset() {
 	*x = PastRun{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7891,7 @@ func (x *PastRun) String() string {
 func (*PastRun) ProtoMessage() {}
 
 func (x *PastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7904,7 @@ func (x *PastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
 func (*PastRun) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *PastRun) GetId() string {
@@ -7464,7 +7994,7 @@ type RolloutFacts struct {
 
 func (x *RolloutFacts) Reset() {
 	*x = RolloutFacts{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7476,7 +8006,7 @@ func (x *RolloutFacts) String() string {
 func (*RolloutFacts) ProtoMessage() {}
 
 func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7489,7 +8019,7 @@ func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutFacts.ProtoReflect.Descriptor instead.
 func (*RolloutFacts) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{104}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *RolloutFacts) GetHasValueHandler() bool {
@@ -7553,7 +8083,7 @@ type FollowChangesRequest struct {
 
 func (x *FollowChangesRequest) Reset() {
 	*x = FollowChangesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7565,7 +8095,7 @@ func (x *FollowChangesRequest) String() string {
 func (*FollowChangesRequest) ProtoMessage() {}
 
 func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7578,7 +8108,7 @@ func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesRequest.ProtoReflect.Descriptor instead.
 func (*FollowChangesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{105}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *FollowChangesRequest) GetValue() string {
@@ -7604,7 +8134,7 @@ type FollowChangesResponse struct {
 
 func (x *FollowChangesResponse) Reset() {
 	*x = FollowChangesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7616,7 +8146,7 @@ func (x *FollowChangesResponse) String() string {
 func (*FollowChangesResponse) ProtoMessage() {}
 
 func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[106]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7629,7 +8159,7 @@ func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesResponse.ProtoReflect.Descriptor instead.
 func (*FollowChangesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{106}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *FollowChangesResponse) GetStarted() []string {
@@ -7660,11 +8190,12 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x18secgossip/v1/agent.proto\x12\fsecgossip.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"B\n" +
 	"\x10FireEventRequest\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\fR\x05event\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"r\n" +
+	"\apayload\x18\x02 \x01(\fR\apayload\"\x95\x01\n" +
 	"\x11FireEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x14\n" +
 	"\x05ltime\x18\x02 \x01(\x04R\x05ltime\x12,\n" +
-	"\x12differs_from_value\x18\x03 \x01(\bR\x10differsFromValue\"+\n" +
+	"\x12differs_from_value\x18\x03 \x01(\bR\x10differsFromValue\x12!\n" +
+	"\fsimilar_name\x18\x04 \x01(\tR\vsimilarName\"+\n" +
 	"\x11FireEventsRequest\x12\x16\n" +
 	"\x06events\x18\x01 \x03(\fR\x06events\"I\n" +
 	"\x12FireEventsResponse\x123\n" +
@@ -7778,12 +8309,14 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\aremoved\x18\x06 \x01(\bR\aremoved\x12\x1f\n" +
 	"\vduration_ms\x18\a \x01(\x04R\n" +
 	"durationMs\"\x11\n" +
-	"\x0fListKeysRequest\"\xac\x01\n" +
+	"\x0fListKeysRequest\"\xdd\x01\n" +
 	"\x10ListKeysResponse\x12+\n" +
 	"\x06epochs\x18\x01 \x03(\v2\x13.secgossip.v1.EpochR\x06epochs\x12\x16\n" +
 	"\x06keeper\x18\x02 \x01(\tR\x06keeper\x12$\n" +
 	"\x0erotate_every_s\x18\x03 \x01(\x04R\frotateEveryS\x12-\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x17.secgossip.v1.NodeEpochR\x05nodes\"M\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x17.secgossip.v1.NodeEpochR\x05nodes\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1b\n" +
+	"\tis_keeper\x18\x06 \x01(\bR\bisKeeper\"M\n" +
 	"\tNodeEpoch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x14\n" +
@@ -7808,7 +8341,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12!\n" +
-	"\fwith_invited\x18\x05 \x01(\bR\vwithInvited\"\xa3\x02\n" +
+	"\fwith_invited\x18\x05 \x01(\bR\vwithInvited\"\xf3\x02\n" +
 	"\x12RevokeNameResponse\x120\n" +
 	"\x04done\x18\x01 \x01(\v2\x1c.secgossip.v1.RevokeResponseR\x04done\x122\n" +
 	"\ainvited\x18\x02 \x03(\v2\x18.secgossip.v1.EnrollmentR\ainvited\x128\n" +
@@ -7818,7 +8351,9 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x06silent\x18\x04 \x03(\tR\x06silent\x12\x18\n" +
 	"\aunknown\x18\x05 \x01(\bR\aunknown\x12!\n" +
 	"\fcaller_stays\x18\x06 \x01(\bR\vcallerStays\x12\x18\n" +
-	"\anearest\x18\a \x01(\tR\anearest\"\xb7\x01\n" +
+	"\anearest\x18\a \x01(\tR\anearest\x12%\n" +
+	"\x0ehas_invitation\x18\b \x01(\bR\rhasInvitation\x12'\n" +
+	"\x0finvited_refusal\x18\t \x01(\tR\x0einvitedRefusal\"\x8e\x02\n" +
 	"\n" +
 	"Enrollment\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\bR\x06client\x12\x12\n" +
@@ -7826,7 +8361,9 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\rprincipal_key\x18\x03 \x01(\tR\fprincipalKey\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x0e\n" +
 	"\x02by\x18\x05 \x01(\tR\x02by\x12\x16\n" +
-	"\x06grants\x18\x06 \x03(\tR\x06grants\"\x18\n" +
+	"\x06grants\x18\x06 \x03(\tR\x06grants\x12;\n" +
+	"\vcertificate\x18\a \x01(\v2\x19.secgossip.v1.CertificateR\vcertificate\x12\x18\n" +
+	"\arevoked\x18\b \x01(\bR\arevoked\"\x18\n" +
 	"\x16ListRevocationsRequest\"\x8d\x01\n" +
 	"\x17ListRevocationsResponse\x12:\n" +
 	"\vrevocations\x18\x01 \x03(\v2\x18.secgossip.v1.RevocationR\vrevocations\x126\n" +
@@ -7850,7 +8387,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x06before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x12\x16\n" +
 	"\x06keeper\x18\x06 \x01(\tR\x06keeper\x122\n" +
 	"\x06issued\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06issued\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\"\xd8\x01\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\"\x88\x02\n" +
 	"\x05Epoch\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
 	"\aprimary\x18\x02 \x01(\bR\aprimary\x12\x14\n" +
@@ -7858,7 +8395,9 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\acreated\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12 \n" +
 	"\vfingerprint\x18\x05 \x01(\tR\vfingerprint\x12\x17\n" +
 	"\aheld_by\x18\x06 \x01(\rR\x06heldBy\x12\x16\n" +
-	"\x06sealed\x18\a \x01(\x04R\x06sealed\"\x15\n" +
+	"\x06sealed\x18\a \x01(\x04R\x06sealed\x12\x16\n" +
+	"\x06keeper\x18\b \x01(\tR\x06keeper\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\"\x15\n" +
 	"\x13ListHandlersRequest\"\x86\x01\n" +
 	"\x14ListHandlersResponse\x121\n" +
 	"\bhandlers\x18\x01 \x03(\v2\x15.secgossip.v1.HandlerR\bhandlers\x12;\n" +
@@ -8061,6 +8600,34 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"invitation\".\n" +
 	"\x0eInviteResponse\x12\x1c\n" +
 	"\tendpoints\x18\x01 \x03(\tR\tendpoints\"\x18\n" +
+	"\x16ListEnrollmentsRequest\"m\n" +
+	"\x17ListEnrollmentsResponse\x12:\n" +
+	"\venrollments\x18\x01 \x03(\v2\x18.secgossip.v1.EnrollmentR\venrollments\x12\x16\n" +
+	"\x06silent\x18\x02 \x03(\tR\x06silent\"\xb3\x01\n" +
+	"\x17ListAuditRecordsRequest\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
+	"\x04what\x18\x04 \x01(\tR\x04what\x12\x18\n" +
+	"\arefused\x18\x05 \x01(\bR\arefused\x12\x14\n" +
+	"\x05limit\x18\x06 \x01(\rR\x05limit\"\x8d\x01\n" +
+	"\x18ListAuditRecordsResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x123\n" +
+	"\arecords\x18\x02 \x03(\v2\x19.secgossip.v1.AuditRecordR\arecords\x12\x10\n" +
+	"\x03cut\x18\x03 \x01(\bR\x03cut\x12\x16\n" +
+	"\x06damage\x18\x04 \x01(\tR\x06damage\"\xe9\x01\n" +
+	"\vAuditRecord\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04what\x18\x03 \x01(\tR\x04what\x12\x0e\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\tR\x05token\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\x12\x16\n" +
+	"\x06result\x18\a \x01(\tR\x06result\x12\x16\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\x12\x14\n" +
+	"\x05count\x18\t \x01(\rR\x05count\"\x15\n" +
+	"\x13SyncAuditLogRequest\"\x16\n" +
+	"\x14SyncAuditLogResponse\"\x18\n" +
 	"\x16ListInvitationsRequest\"\x8f\x01\n" +
 	"\x17ListInvitationsResponse\x12>\n" +
 	"\vinvitations\x18\x01 \x03(\v2\x1c.secgossip.v1.OpenInvitationR\vinvitations\x124\n" +
@@ -8235,7 +8802,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
 	"\x11ROTATION_STEP_USE\x10\x02\x12\x18\n" +
-	"\x14ROTATION_STEP_REMOVE\x10\x032\xbf\x16\n" +
+	"\x14ROTATION_STEP_REMOVE\x10\x032\xd9\x18\n" +
 	"\fAgentService\x12L\n" +
 	"\tFireEvent\x12\x1e.secgossip.v1.FireEventRequest\x1a\x1f.secgossip.v1.FireEventResponse\x12O\n" +
 	"\n" +
@@ -8270,7 +8837,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\vFollowEvent\x12 .secgossip.v1.FollowEventRequest\x1a!.secgossip.v1.FollowEventResponse0\x01\x12U\n" +
 	"\fPrepareEvent\x12!.secgossip.v1.PrepareEventRequest\x1a\".secgossip.v1.PrepareEventResponse\x12C\n" +
 	"\x06Invite\x12\x1b.secgossip.v1.InviteRequest\x1a\x1c.secgossip.v1.InviteResponse\x12^\n" +
-	"\x0fListInvitations\x12$.secgossip.v1.ListInvitationsRequest\x1a%.secgossip.v1.ListInvitationsResponse\x12R\n" +
+	"\x0fListInvitations\x12$.secgossip.v1.ListInvitationsRequest\x1a%.secgossip.v1.ListInvitationsResponse\x12^\n" +
+	"\x0fListEnrollments\x12$.secgossip.v1.ListEnrollmentsRequest\x1a%.secgossip.v1.ListEnrollmentsResponse\x12a\n" +
+	"\x10ListAuditRecords\x12%.secgossip.v1.ListAuditRecordsRequest\x1a&.secgossip.v1.ListAuditRecordsResponse\x12U\n" +
+	"\fSyncAuditLog\x12!.secgossip.v1.SyncAuditLogRequest\x1a\".secgossip.v1.SyncAuditLogResponse\x12R\n" +
 	"\vRenewClient\x12 .secgossip.v1.RenewClientRequest\x1a!.secgossip.v1.RenewClientResponse\x12R\n" +
 	"\vReplaceRoot\x12 .secgossip.v1.ReplaceRootRequest\x1a!.secgossip.v1.ReplaceRootResponse\x12O\n" +
 	"\n" +
@@ -8294,7 +8864,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -8378,66 +8948,73 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*PrepareEventResponse)(nil),      // 79: secgossip.v1.PrepareEventResponse
 	(*InviteRequest)(nil),             // 80: secgossip.v1.InviteRequest
 	(*InviteResponse)(nil),            // 81: secgossip.v1.InviteResponse
-	(*ListInvitationsRequest)(nil),    // 82: secgossip.v1.ListInvitationsRequest
-	(*ListInvitationsResponse)(nil),   // 83: secgossip.v1.ListInvitationsResponse
-	(*OpenInvitation)(nil),            // 84: secgossip.v1.OpenInvitation
-	(*RenewClientRequest)(nil),        // 85: secgossip.v1.RenewClientRequest
-	(*RenewClientResponse)(nil),       // 86: secgossip.v1.RenewClientResponse
-	(*ReplaceRootRequest)(nil),        // 87: secgossip.v1.ReplaceRootRequest
-	(*ReplaceRootResponse)(nil),       // 88: secgossip.v1.ReplaceRootResponse
-	(*ListProblemsRequest)(nil),       // 89: secgossip.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),      // 90: secgossip.v1.ListProblemsResponse
-	(*Problem)(nil),                   // 91: secgossip.v1.Problem
-	(*FetchTrustRequest)(nil),         // 92: secgossip.v1.FetchTrustRequest
-	(*FetchTrustResponse)(nil),        // 93: secgossip.v1.FetchTrustResponse
-	(*TakeTrustListRequest)(nil),      // 94: secgossip.v1.TakeTrustListRequest
-	(*TakeTrustListResponse)(nil),     // 95: secgossip.v1.TakeTrustListResponse
-	(*SetValueRequest)(nil),           // 96: secgossip.v1.SetValueRequest
-	(*SetValueResponse)(nil),          // 97: secgossip.v1.SetValueResponse
-	(*ListValuesRequest)(nil),         // 98: secgossip.v1.ListValuesRequest
-	(*ListValuesResponse)(nil),        // 99: secgossip.v1.ListValuesResponse
-	(*NodeNames)(nil),                 // 100: secgossip.v1.NodeNames
-	(*Value)(nil),                     // 101: secgossip.v1.Value
-	(*ValueProgress)(nil),             // 102: secgossip.v1.ValueProgress
-	(*RunOutput)(nil),                 // 103: secgossip.v1.RunOutput
-	(*PastRun)(nil),                   // 104: secgossip.v1.PastRun
-	(*RolloutFacts)(nil),              // 105: secgossip.v1.RolloutFacts
-	(*FollowChangesRequest)(nil),      // 106: secgossip.v1.FollowChangesRequest
-	(*FollowChangesResponse)(nil),     // 107: secgossip.v1.FollowChangesResponse
-	nil,                               // 108: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 109: secgossip.v1.Member.TagsEntry
-	nil,                               // 110: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 111: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 112: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 113: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 114: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 115: secgossip.v1.Problem.CommandsEntry
-	nil,                               // 116: secgossip.v1.FetchTrustResponse.KeepersEntry
-	(*timestamppb.Timestamp)(nil),     // 117: google.protobuf.Timestamp
+	(*ListEnrollmentsRequest)(nil),    // 82: secgossip.v1.ListEnrollmentsRequest
+	(*ListEnrollmentsResponse)(nil),   // 83: secgossip.v1.ListEnrollmentsResponse
+	(*ListAuditRecordsRequest)(nil),   // 84: secgossip.v1.ListAuditRecordsRequest
+	(*ListAuditRecordsResponse)(nil),  // 85: secgossip.v1.ListAuditRecordsResponse
+	(*AuditRecord)(nil),               // 86: secgossip.v1.AuditRecord
+	(*SyncAuditLogRequest)(nil),       // 87: secgossip.v1.SyncAuditLogRequest
+	(*SyncAuditLogResponse)(nil),      // 88: secgossip.v1.SyncAuditLogResponse
+	(*ListInvitationsRequest)(nil),    // 89: secgossip.v1.ListInvitationsRequest
+	(*ListInvitationsResponse)(nil),   // 90: secgossip.v1.ListInvitationsResponse
+	(*OpenInvitation)(nil),            // 91: secgossip.v1.OpenInvitation
+	(*RenewClientRequest)(nil),        // 92: secgossip.v1.RenewClientRequest
+	(*RenewClientResponse)(nil),       // 93: secgossip.v1.RenewClientResponse
+	(*ReplaceRootRequest)(nil),        // 94: secgossip.v1.ReplaceRootRequest
+	(*ReplaceRootResponse)(nil),       // 95: secgossip.v1.ReplaceRootResponse
+	(*ListProblemsRequest)(nil),       // 96: secgossip.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),      // 97: secgossip.v1.ListProblemsResponse
+	(*Problem)(nil),                   // 98: secgossip.v1.Problem
+	(*FetchTrustRequest)(nil),         // 99: secgossip.v1.FetchTrustRequest
+	(*FetchTrustResponse)(nil),        // 100: secgossip.v1.FetchTrustResponse
+	(*TakeTrustListRequest)(nil),      // 101: secgossip.v1.TakeTrustListRequest
+	(*TakeTrustListResponse)(nil),     // 102: secgossip.v1.TakeTrustListResponse
+	(*SetValueRequest)(nil),           // 103: secgossip.v1.SetValueRequest
+	(*SetValueResponse)(nil),          // 104: secgossip.v1.SetValueResponse
+	(*ListValuesRequest)(nil),         // 105: secgossip.v1.ListValuesRequest
+	(*ListValuesResponse)(nil),        // 106: secgossip.v1.ListValuesResponse
+	(*NodeNames)(nil),                 // 107: secgossip.v1.NodeNames
+	(*Value)(nil),                     // 108: secgossip.v1.Value
+	(*ValueProgress)(nil),             // 109: secgossip.v1.ValueProgress
+	(*RunOutput)(nil),                 // 110: secgossip.v1.RunOutput
+	(*PastRun)(nil),                   // 111: secgossip.v1.PastRun
+	(*RolloutFacts)(nil),              // 112: secgossip.v1.RolloutFacts
+	(*FollowChangesRequest)(nil),      // 113: secgossip.v1.FollowChangesRequest
+	(*FollowChangesResponse)(nil),     // 114: secgossip.v1.FollowChangesResponse
+	nil,                               // 115: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 116: secgossip.v1.Member.TagsEntry
+	nil,                               // 117: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 118: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 119: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 120: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 121: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 122: secgossip.v1.Problem.CommandsEntry
+	nil,                               // 123: secgossip.v1.FetchTrustResponse.KeepersEntry
+	(*timestamppb.Timestamp)(nil),     // 124: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	108, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	115, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	117, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	117, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	124, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	124, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	109, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	116, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	117, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	110, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	124, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	117, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
 	42,  // 12: secgossip.v1.GetInfoResponse.missing_layers:type_name -> secgossip.v1.Layer
-	111, // 13: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	118, // 13: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 14: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	117, // 15: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	124, // 15: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 16: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 17: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 18: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 19: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	117, // 20: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	117, // 21: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	124, // 20: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	124, // 21: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 22: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 23: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 24: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -8445,136 +9022,147 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	37,  // 26: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
 	27,  // 27: secgossip.v1.ListKeysResponse.nodes:type_name -> secgossip.v1.NodeEpoch
 	36,  // 28: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
-	84,  // 29: secgossip.v1.RevokeResponse.closed_invitations:type_name -> secgossip.v1.OpenInvitation
+	91,  // 29: secgossip.v1.RevokeResponse.closed_invitations:type_name -> secgossip.v1.OpenInvitation
 	29,  // 30: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 31: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 32: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	117, // 33: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
-	36,  // 34: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	35,  // 35: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	117, // 36: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	117, // 37: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	117, // 38: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	117, // 39: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
-	41,  // 40: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
-	40,  // 41: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
-	42,  // 42: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	117, // 43: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
-	45,  // 44: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	117, // 45: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
-	54,  // 46: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
-	54,  // 47: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
-	52,  // 48: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
-	53,  // 49: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	112, // 50: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
-	59,  // 51: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
-	60,  // 52: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
-	61,  // 53: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
-	60,  // 54: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	117, // 55: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
-	67,  // 56: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	113, // 57: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	114, // 58: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
-	76,  // 59: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
-	84,  // 60: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	84,  // 61: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
-	117, // 62: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
-	91,  // 63: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	117, // 64: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	115, // 65: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	116, // 66: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
-	101, // 67: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	101, // 68: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	101, // 69: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	101, // 70: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	101, // 71: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	102, // 72: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	100, // 73: secgossip.v1.ListValuesResponse.live_keepers:type_name -> secgossip.v1.NodeNames
-	117, // 74: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	117, // 75: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 76: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	105, // 77: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	103, // 78: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
-	104, // 79: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
-	117, // 80: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
-	117, // 81: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
-	117, // 82: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
-	13,  // 83: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 84: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 85: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 86: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 87: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 88: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 89: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 90: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 91: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 92: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 93: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 94: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 95: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 96: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 97: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 98: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 99: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 100: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 101: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 102: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 103: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 104: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 105: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 106: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 107: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 108: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 109: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 110: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 111: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 112: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 113: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 114: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 115: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 116: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 117: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	106, // 118: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 119: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 120: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 121: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 122: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 123: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 124: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 125: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 126: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 127: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 128: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 129: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 130: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 131: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 132: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 133: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 134: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 135: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 136: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 137: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 138: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 139: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 140: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 141: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 142: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 143: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 144: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 145: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 146: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 147: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 148: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 149: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 150: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 151: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 152: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	107, // 153: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	119, // [119:154] is the sub-list for method output_type
-	84,  // [84:119] is the sub-list for method input_type
-	84,  // [84:84] is the sub-list for extension type_name
-	84,  // [84:84] is the sub-list for extension extendee
-	0,   // [0:84] is the sub-list for field type_name
+	124, // 33: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	8,   // 34: secgossip.v1.Enrollment.certificate:type_name -> secgossip.v1.Certificate
+	36,  // 35: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
+	35,  // 36: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
+	124, // 37: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	124, // 38: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	124, // 39: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	124, // 40: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	41,  // 41: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
+	40,  // 42: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
+	42,  // 43: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
+	124, // 44: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	45,  // 45: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
+	124, // 46: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	54,  // 47: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
+	54,  // 48: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
+	52,  // 49: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
+	53,  // 50: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
+	119, // 51: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	59,  // 52: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
+	60,  // 53: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
+	61,  // 54: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
+	60,  // 55: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
+	124, // 56: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	67,  // 57: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
+	120, // 58: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	121, // 59: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	76,  // 60: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
+	32,  // 61: secgossip.v1.ListEnrollmentsResponse.enrollments:type_name -> secgossip.v1.Enrollment
+	124, // 62: secgossip.v1.ListAuditRecordsRequest.since:type_name -> google.protobuf.Timestamp
+	86,  // 63: secgossip.v1.ListAuditRecordsResponse.records:type_name -> secgossip.v1.AuditRecord
+	124, // 64: secgossip.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
+	91,  // 65: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
+	91,  // 66: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
+	124, // 67: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	98,  // 68: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
+	124, // 69: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	122, // 70: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	123, // 71: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
+	108, // 72: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	108, // 73: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	108, // 74: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	108, // 75: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	108, // 76: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	109, // 77: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	107, // 78: secgossip.v1.ListValuesResponse.live_keepers:type_name -> secgossip.v1.NodeNames
+	124, // 79: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	124, // 80: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 81: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	112, // 82: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	110, // 83: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	111, // 84: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	124, // 85: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	124, // 86: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	124, // 87: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 88: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 89: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 90: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 91: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 92: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	96,  // 93: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 94: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 95: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 96: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 97: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 98: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 99: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 100: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 101: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 102: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 103: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 104: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 105: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 106: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 107: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 108: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 109: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 110: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 111: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 112: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 113: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 114: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 115: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	89,  // 116: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	82,  // 117: secgossip.v1.AgentService.ListEnrollments:input_type -> secgossip.v1.ListEnrollmentsRequest
+	84,  // 118: secgossip.v1.AgentService.ListAuditRecords:input_type -> secgossip.v1.ListAuditRecordsRequest
+	87,  // 119: secgossip.v1.AgentService.SyncAuditLog:input_type -> secgossip.v1.SyncAuditLogRequest
+	92,  // 120: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	94,  // 121: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	99,  // 122: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	101, // 123: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	103, // 124: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	105, // 125: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	113, // 126: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 127: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 128: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 129: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 130: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	97,  // 131: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 132: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 133: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 134: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 135: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 136: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 137: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 138: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 139: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 140: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 141: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 142: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 143: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 144: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 145: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 146: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 147: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 148: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 149: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 150: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 151: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 152: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 153: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	90,  // 154: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	83,  // 155: secgossip.v1.AgentService.ListEnrollments:output_type -> secgossip.v1.ListEnrollmentsResponse
+	85,  // 156: secgossip.v1.AgentService.ListAuditRecords:output_type -> secgossip.v1.ListAuditRecordsResponse
+	88,  // 157: secgossip.v1.AgentService.SyncAuditLog:output_type -> secgossip.v1.SyncAuditLogResponse
+	93,  // 158: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	95,  // 159: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	100, // 160: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	102, // 161: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	104, // 162: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	106, // 163: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	114, // 164: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	127, // [127:165] is the sub-list for method output_type
+	89,  // [89:127] is the sub-list for method input_type
+	89,  // [89:89] is the sub-list for extension type_name
+	89,  // [89:89] is the sub-list for extension extendee
+	0,   // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -8589,17 +9177,17 @@ func file_secgossip_v1_agent_proto_init() {
 		(*EventRecord_Epoch)(nil),
 	}
 	file_secgossip_v1_agent_proto_msgTypes[42].OneofWrappers = []any{}
-	file_secgossip_v1_agent_proto_msgTypes[98].OneofWrappers = []any{}
-	file_secgossip_v1_agent_proto_msgTypes[101].OneofWrappers = []any{}
-	file_secgossip_v1_agent_proto_msgTypes[103].OneofWrappers = []any{}
-	file_secgossip_v1_agent_proto_msgTypes[104].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[105].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[108].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[110].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[111].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   116,
+			NumMessages:   123,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

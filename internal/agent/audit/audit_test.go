@@ -39,7 +39,7 @@ func writeRecords(t *testing.T, records int) string {
 	for i := range records {
 		l.Add(Record{Action: "event", Actor: "ops", Name: fmt.Sprint("deploy-", i)})
 		if i%1000 == 999 {
-			if err := l.write(); err != nil {
+			if err := l.Flush(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -227,7 +227,7 @@ func TestLogIsBounded(t *testing.T) {
 		t.Errorf("%d wait, and %d are lost", len(l.queue), l.lostRecords)
 	}
 	for range maxFiles + 5 {
-		if err := l.write(); err != nil {
+		if err := l.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		l.size = maxFileSize
@@ -305,7 +305,7 @@ func TestUnwrittenRecordsStayQueued(t *testing.T) {
 	dir := t.TempDir()
 	l := openTestLog(t, dir)
 	l.Add(Record{Action: "event"})
-	if err := l.write(); err != nil {
+	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	before, file := l.Head(), l.file
@@ -317,7 +317,7 @@ func TestUnwrittenRecordsStayQueued(t *testing.T) {
 	defer in.Close()
 	l.file = in
 	l.Add(Record{Action: "event"})
-	if err := l.write(); err == nil || l.Head() != before || len(l.queue) != 1 {
+	if err := l.Flush(); err == nil || l.Head() != before || len(l.queue) != 1 {
 		t.Errorf("got %v, head %+v and %d that wait, want an error, %+v and 1", err, l.Head(), len(l.queue), before)
 	}
 	l.file = file
@@ -381,7 +381,7 @@ func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
 		t.Error("a file that cannot be read is continued")
 	}
 	l.Add(Record{Action: "start"})
-	if err := l.write(); err == nil {
+	if err := l.Flush(); err == nil {
 		t.Error("a record was written though the chain is not known")
 	}
 	restore()
@@ -391,5 +391,19 @@ func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
 	all, head, err := read(dir)
 	if err != nil || all[len(all)-1].Action != "start" || int(head.Number) != len(all) {
 		t.Errorf("got %d records, the last is %+v, and %v", len(all), all[len(all)-1], err)
+	}
+}
+
+func TestSearchReturnsTheLatestRecordsIncludingQueuedOnes(t *testing.T) {
+	l := openTestLog(t, writeRecords(t, 20))
+	defer l.Close()
+	l.Add(Record{Action: "event", Actor: "ops", Name: "deploy-queued"})
+	l.Add(Record{Action: "event", Actor: "other", Name: "deploy-other"})
+	for limit, wantCut := range map[int]bool{2: true, 21: false} {
+		found, isCut, err := l.Search(Filter{By: "ops", Name: "deploy-*"}, limit)
+		if err != nil || isCut != wantCut || len(found) != limit || found[limit-2].Name != "deploy-19" ||
+			found[limit-1].Name != "deploy-queued" {
+			t.Errorf("got %v, cut: %t, %v; want the latest %d records, cut: %t", found, isCut, err, limit, wantCut)
+		}
 	}
 }

@@ -46,19 +46,19 @@ func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 			count += records
 		}
 		for int(l.size) < before {
-			if add(5000); l.write() != nil {
+			if add(5000); l.Flush() != nil {
 				t.Fatal("the disk is full too soon")
 			}
 		}
 		free := fill(t, dir)
 		add(1)
 		for range 2 {
-			if err := l.write(); !errors.Is(err, syscall.ENOSPC) {
+			if err := l.Flush(); !errors.Is(err, syscall.ENOSPC) {
 				t.Fatalf("%s: got %v, want %v", name, err, syscall.ENOSPC)
 			}
 		}
 		free()
-		if err := l.write(); err != nil {
+		if err := l.Flush(); err != nil {
 			t.Errorf("%s: with space: %v", name, err)
 		}
 		add(1)

@@ -63,10 +63,10 @@ type Log struct {
 	lostRecords int // records dropped because the queue was full
 	head        Head
 
-	// Only the writing goroutine uses the fields below.
-	isOpen bool     // the end of the existing chain was found
-	file   *os.File // nil if the next write starts a new file
-	size   int64
+	writeMu sync.Mutex // guards the files and the fields below
+	isOpen  bool       // the end of the existing chain was found
+	file    *os.File   // nil if the next write starts a new file
+	size    int64
 }
 
 // Head identifies the latest record of a chain by its number and hash.
@@ -179,7 +179,7 @@ func (l *Log) Run(ctx context.Context) {
 			}
 		case <-tick:
 			tick = nil
-			err := l.write()
+			err := l.Flush()
 			l.config.OnWrite(err)
 			if err != nil {
 				tick = time.After(writeInterval) // the records are still queued, so retry
@@ -190,15 +190,19 @@ func (l *Log) Run(ctx context.Context) {
 
 // Close writes the queued records and closes the file. Run must have returned.
 func (l *Log) Close() error {
-	err := l.write()
+	err := l.Flush()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if l.file != nil {
 		err = errors.Join(err, l.file.Close())
 	}
 	return err
 }
 
-// write writes and syncs the queued records. On an error they stay queued.
-func (l *Log) write() error {
+// Flush writes and syncs the queued records. On an error they stay queued.
+func (l *Log) Flush() error {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if !l.isOpen {
 		if err := l.openLogFile(); err != nil {
 			return err

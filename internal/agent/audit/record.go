@@ -10,6 +10,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -37,6 +38,20 @@ type Record struct {
 	// hash of the chain before the file.
 	Checkpoint   []byte `json:"checkpoint,omitempty"`
 	PreviousHash *Hash  `json:"before,omitempty"`
+}
+
+// DescribeEpochReason returns the reason for a new gossip key in words that do not look like the name of a client.
+func DescribeEpochReason(reason string) string {
+	return cmp.Or(map[string]string{
+		"init":       "for the new cluster",
+		"age":        "on schedule",
+		"volume":     "after many packets",
+		"revocation": "after a revocation",
+		"operator":   "at a client's request",
+		"by hand":    "in single steps, at a client's request",
+		"resumed":    "to finish a rotation",
+		"new root":   "for a new root key",
+	}[reason], reason)
 }
 
 // Hash is the SHA-256 over a record and the hash of the previous record.

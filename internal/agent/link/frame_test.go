@@ -65,7 +65,7 @@ func samples() []sample {
 		callSample(&Invite{Raw: raw}),
 		callSample(&Enroll{Raw: raw, InUse: "web-2 is alive"}),
 		callSample(&Renew{Raw: raw}),
-		callSample(&EnrollmentList{All: raw}),
+		callSample(&EnrollmentList{All: raw}), callSample(&ImportIssued{}), callSample(&UsesRequest{ID: "invitation.1"}),
 		callSample(&StoreIdentity{Certificate: raw, Credential: raw}),
 		callSample(&RenewClient{Answer: raw}),
 	}

@@ -166,6 +166,29 @@ type EnrollmentList struct {
 
 func (l *EnrollmentList) isValid() bool { return len(l.All) <= maxPayload }
 
+// ImportIssued asks the runner to add the identities that commands have issued in the home to its enrollment list.
+type ImportIssued struct{ returns[ImportResult] }
+
+// ImportResult is the result of ImportIssued.
+type ImportResult struct {
+	Added      []byte     // encoded enrollments that the list lacked
+	RecentKeys [][32]byte // clients that commands have issued in this home within the last hour
+}
+
+// UsesRequest asks for the identities that have enrolled with an invitation.
+type UsesRequest struct {
+	returns[InvitationUses]
+	ID string // as rpcauth.InvitationName returns it
+}
+
+func (r *UsesRequest) isValid() bool { return len(r.ID) <= MaxName }
+
+// InvitationUses is the result of UsesRequest.
+type InvitationUses struct {
+	IsKnown bool // this keeper stores the invitation
+	Keys    [][32]byte
+}
+
 // StoreIdentity asks the runner to write this node's renewed certificate and credential to the home, where
 // the network process cannot write.
 type StoreIdentity struct {

@@ -92,7 +92,7 @@ func (a *auditor) addRecord(r audit.Record) {
 // it has a target. These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{
 	"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue",
-	"TakeTrustList", "FetchTrust",
+	"TakeTrustList", "FetchTrust", "RotateKeys", "SyncAuditLog",
 }
 
 // auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty

@@ -3,8 +3,10 @@ package netprocess
 import (
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/limit/retry"
@@ -30,7 +32,7 @@ func (p *process) SyncEnrollments(ctx context.Context) (enrollments.List, []stri
 }
 
 func (p *process) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
-	own, err := callIssuer(ctx, p.runner, new(link.EnrollmentList))
+	own, err := p.ownEnrollments(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,10 +48,36 @@ func (p *process) syncEnrollmentsWithin(ctx context.Context, limit time.Duration
 	return all, silent, err
 }
 
+// ownEnrollments returns the encoded enrollment list of this keeper.
+func (p *process) ownEnrollments(ctx context.Context) ([]byte, error) {
+	if _, err := p.ImportIssued(ctx); err != nil {
+		return nil, err
+	}
+	return callIssuer(ctx, p.runner, new(link.EnrollmentList))
+}
+
+// ImportIssued adds the identities that commands have issued on this keeper to its enrollments, and records each new
+// identity in the audit log. It returns the keys of the clients that commands have issued within the last hour.
+func (p *process) ImportIssued(ctx context.Context) (recent []enrollments.Key, err error) {
+	result, err := callIssuer(ctx, p.runner, new(link.ImportIssued))
+	if err != nil {
+		return nil, err
+	}
+	added, err := enrollments.Parse(result.Added)
+	for _, one := range added {
+		detail := fmt.Sprintf("%s, by a command on this host at %s", one.Kind, one.EnrolledAt().Format(time.RFC3339))
+		if len(one.Grants) > 0 {
+			detail += fmt.Sprintf(", with the grants %s", one.Grants)
+		}
+		p.audits.addRecord(audit.Record{Action: "issue", Name: string(one.Name), Detail: detail})
+	}
+	return result.RecentKeys, err
+}
+
 // enrollmentListIfDifferent returns the local enrollment list for another keeper. It returns nil if the list has the
 // given digest, because that keeper then has the same list.
 func (p *process) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
-	own, err := callIssuer(p.ctx, p.runner, new(link.EnrollmentList))
+	own, err := p.ownEnrollments(p.ctx)
 	if err != nil || sha256.Sum256(own) == digest {
 		return nil, err
 	}

@@ -85,7 +85,8 @@ func markGoneMembers(members []secgossip.Member, find func(name string) (secgoss
 func (o *observer) EpochEvent(e secgossip.EpochEvent) {
 	o.logger.Info("epoch event", "event", string(e.Action), "epoch", e.Number, "reason", e.Reason)
 	o.audits.addRecord(audit.Record{
-		Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number), Detail: e.Reason,
+		Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number),
+		Detail: audit.DescribeEpochReason(e.Reason),
 	})
 	o.logDeliveryError(o.runner.sendEpoch(e))
 	o.hub.PublishEpochEvent(time.Now(), e)

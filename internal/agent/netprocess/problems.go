@@ -72,6 +72,9 @@ func (p *process) localProblems() []problem.Problem {
 	if node := p.runner.answers.Load().Node.Load(); node != nil {
 		all = append(all, valueProblems(status, node)...)
 	}
+	if tracker := p.evictions.Load(); tracker != nil {
+		all = append(all, tracker.Problems()...)
+	}
 	all = append(all, p.closedInvitationProblems()...)
 	switch {
 	case status.HasRoot:

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/evictions"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -44,6 +45,7 @@ type process struct {
 	observer      *observer
 	runner        *runnerClient
 	audits        *auditor
+	evictions     atomic.Pointer[evictions.Tracker] // nil until the node runs
 	enrollServer  enrollServer
 	tags          *tags
 	renewNow      chan struct{} // wakes the renewer of this node's certificate

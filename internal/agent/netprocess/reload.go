@@ -59,12 +59,15 @@ func (p *process) applyReloadedIdentity(identity *homedir.VerifiedIdentity) erro
 	return nil
 }
 
-// applySettings applies the log level and the tags, which can change without a restart. It returns the names
-// of the changed settings.
+// applySettings applies the settings that can change without a restart. It returns the names of the changed settings.
 func (p *process) applySettings(settings settings.Settings) (changed []string, err error) {
 	if settings.LogLevel != p.level.Level() {
 		p.level.Set(settings.LogLevel)
 		changed = append(changed, "log-level")
+	}
+	if settings.RotateEvery != p.node.RotateEvery() {
+		p.node.SetRotateEvery(settings.RotateEvery)
+		changed = append(changed, "rotate-every")
 	}
 	retagged, err := p.tags.reloadTags(p.node, settings.Tags)
 	if retagged && err == nil {

@@ -43,24 +43,26 @@ func (p *process) serveRPC() error {
 // startService creates the RPC service and routes calls to it. The node must be running.
 func (p *process) startService(events *service.Hub) {
 	calls := service.New(service.Config{
-		Node:     p.node,
-		Runner:   p.runner,
-		Trust:    p.identity.Trust,
-		Verifier: rpcauth.NewVerifier(p.identity.Trust),
-		Streams:  events,
-		Logs:     p.logs,
-		Layers:   p.layers,
-		RPCAddr:  p.settings.LocalRPCAddr(),
-		Logger:   p.logger,
-		Context:  p.ctx,
-		LeaveCh:  p.leaveDone,
-		Process:  p,
+		Node:      p.node,
+		Runner:    p.runner,
+		Trust:     p.identity.Trust,
+		Verifier:  rpcauth.NewVerifier(p.identity.Trust),
+		Streams:   events,
+		Logs:      p.logs,
+		Layers:    p.layers,
+		RPCAddr:   p.settings.LocalRPCAddr(),
+		Logger:    p.logger,
+		Context:   p.ctx,
+		LeaveCh:   p.leaveDone,
+		AuditLog:  p.audits.log,
+		Evictions: p.evictions.Load(),
+		Process:   p,
 	})
 	handler := rpc.Handler(calls, p.logger, service.RewritePaths(p.options.paths.rewrite))
 	p.dispatcher.setHandler(rpc.WithRevocationsHeader(handler, p.node.RevocationState))
 }
 
-// These methods, Audit and SyncEnrollments implement service.Process.
+// These methods, Audit, ImportIssued and SyncEnrollments implement service.Process.
 
 func (p *process) Providers() map[string]string { return p.providerStatus() }
 func (p *process) Counters() map[string]uint64  { return p.rpc.Counters() }
@@ -70,6 +72,18 @@ func (p *process) Background(f func()) bool     { return p.runInBackground(f) }
 
 func (p *process) SetTags(set map[string]string, deleted []string) (map[string]string, error) {
 	return p.tags.update(p.node, set, deleted)
+}
+
+func (p *process) AuditRequest(action string, by *rpcauth.Principal, name string, id [16]byte, count int) {
+	p.audits.auditEventOrQuery(action, caller{string(by.Name), by.Token.IDText()}, name, id, count, p.node.Name())
+}
+
+func (p *process) SuggestEventName(name string) string {
+	// The stored status may be some seconds old, but it saves a call of the runner for almost all events.
+	if last := p.runner.lastStatus.Load(); last != nil && suggestEventName(name, last) == "" {
+		return ""
+	}
+	return suggestEventName(name, p.runner.recentStatus())
 }
 
 // logCallDecision logs an authorization decision and passes it to the audit log, which omits some allowed calls (see

@@ -142,6 +142,11 @@ func (r *runnerClient) Invite(ctx context.Context, raw []byte) error {
 	return err
 }
 
+// InvitationUses returns the identities that have enrolled with an invitation of this keeper.
+func (r *runnerClient) InvitationUses(ctx context.Context, id string) (link.InvitationUses, error) {
+	return callIssuer(ctx, r, &link.UsesRequest{ID: id})
+}
+
 // callIssuer calls the runner for an invitation, an enrollment list, or a certificate to issue or store. It sends the
 // revocations first, so that an identity that was just revoked gets no certificate.
 func callIssuer[R any](ctx context.Context, r *runnerClient, request link.Request[R]) (result R, err error) {

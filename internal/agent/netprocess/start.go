@@ -108,6 +108,7 @@ func (p *process) startParts(home homedir.Home) error {
 	p.goroutines.Go(func() { p.newRenewer(p.requestRenewal).Run(p.ctx) })
 	p.goroutines.Go(p.renewClientLoop)
 	p.goroutines.Go(p.syncEnrollmentsLoop)
+	p.startFollowUps()
 	p.goroutines.Go(p.storeIdentityLoop)
 	p.runner.setAcknowledger(p.node.Acknowledge)
 	p.runner.setRevocationSource(p.node.SignedRevocations)

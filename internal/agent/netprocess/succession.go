@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -73,7 +74,11 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 		// Do not report the first failure. The issuer certificate that the new root key has signed may not
 		// have arrived yet.
 		if p.identityStore.failures++; p.identityStore.failures > 1 && ctx.Err() == nil {
-			p.problems.Set("identity", problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err)))
+			found := problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err))
+			if errors.Is(err, pki.ErrForeign) && trust.IsRootReplaced() && p.mayHaveIssuer() {
+				found = problem.RootMissed.New(p.identity.Identity.Name)
+			}
+			p.problems.Set("identity", found)
 			if p.identityStore.reminder.IsDue(err, time.Now()) {
 				p.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
 			}

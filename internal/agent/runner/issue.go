@@ -117,11 +117,29 @@ func (i *issuerService) exchangeEnrollments(_ context.Context, m *link.Enrollmen
 	if i.issuer.Load() == nil {
 		return nil, newNoIssuerError()
 	}
-	byCommands, err := i.home.TokensByCommands(time.Now())
+	return i.issuer.Load().ExchangeEnrollments(m.All)
+}
+
+func (i *issuerService) importIssued(context.Context, *link.ImportIssued) (result link.ImportResult, err error) {
+	if i.issuer.Load() == nil {
+		return result, newNoIssuerError()
+	}
+	byCommands, err := i.home.IssuedByCommands(time.Now())
 	if err != nil {
 		i.logger.Warn("cannot read the list of clients that were issued by commands on this host", "error", err)
 	}
-	return i.issuer.Load().ExchangeEnrollments(m.All, byCommands)
+	added, recent := i.issuer.Load().ImportIssued(byCommands)
+	result.RecentKeys = recent[:min(len(recent), link.MaxList)].Keys()
+	result.Added, err = added.Encode()
+	return result, err
+}
+
+func (i *issuerService) listInvitationUses(_ context.Context, m *link.UsesRequest) (uses link.InvitationUses, _ error) {
+	if i.issuer.Load() == nil {
+		return uses, newNoIssuerError()
+	}
+	uses.Keys, uses.IsKnown = i.issuer.Load().ListUses(pki.Name(m.ID))
+	return uses, nil
 }
 
 // logExpiredRenewal logs the renewal request of a node whose certificate had expired. refused is the reason

@@ -67,6 +67,8 @@ func (r *Runner) Serve(l *link.Link, releaseLog func()) error {
 		link.OnCall(issuing, r.issuer.enrollRequester),
 		link.OnCall(issuing, r.issuer.renewRequester),
 		link.OnCall(issuing, r.issuer.exchangeEnrollments),
+		link.OnCall(issuing, r.issuer.importIssued),
+		link.OnCall(issuing, r.issuer.listInvitationUses),
 	)
 	if err == errCleanExit {
 		return nil

@@ -11,6 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -33,11 +34,16 @@ func (s *service) FireEvent(
 	if err != nil {
 		return nil, s.toAuditedRPCError(ctx, err)
 	}
-	if event.For != nil && !event.For(s.Node.Name(), s.Node.Tags()) {
+	similarName := ""
+	if event.For == nil || event.For(s.Node.Name(), s.Node.Tags()) {
+		similarName = s.SuggestEventName(event.Name)
+	} else { // the observer records only the events for this host
+		s.AuditRequest("event", principal, event.Name, event.ID, len(event.Each()))
 		s.Streams.recordEventForOtherHosts(time.Now(), event)
 	}
 	return &secgossipv1.FireEventResponse{
 		EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event),
+		SimilarName: similarName,
 	}, nil
 }
 
@@ -51,6 +57,7 @@ func (s *service) FireEvents(
 	}
 	answers := make([]*secgossipv1.EventAnswer, len(req.GetEvents()))
 	var denied error
+	now := time.Now()
 	for i, err := range s.Node.FireAll(req.GetEvents(), principal.Key) {
 		answers[i] = new(secgossipv1.EventAnswer)
 		if err != nil {
@@ -59,6 +66,9 @@ func (s *service) FireEvents(
 			if code == connect.CodePermissionDenied {
 				denied = err
 			}
+		} else if e, err := s.Verifier.VerifyEvent(req.GetEvents()[i], now); err == nil &&
+			!e.For(pki.Name(s.Node.Name()), s.Node.Tags()) {
+			s.AuditRequest("event", principal, e.Name, e.ID, len(e.Each()))
 		}
 	}
 	if denied != nil {

@@ -134,8 +134,10 @@ func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 	b.enroll("node", "web-2'", "operator")
 	r := b.newRevocation("evict", "alice")
 	r.chooseIdentity(anyKind, false, false, nil)
+	r.withInvited = true
 	orders := r.buildInviteeEvictions()
-	if got, want := formatOrders(orders), "client:backdoor:backdoor node:web-2:web-2"; got != want {
+	// Another valid host is called web-2, so that order names only the key.
+	if got, want := formatOrders(orders), "client:backdoor:backdoor node:key.7765622d32207765:web-2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, one := range b.list {

@@ -22,6 +22,7 @@ type Runner interface {
 	Reload(context.Context) (*secgossipv1.ReloadResponse, error)
 	Invite(ctx context.Context, invitation []byte) error
 	Invitations() []link.Invitation
+	InvitationUses(ctx context.Context, id string) (link.InvitationUses, error)
 }
 
 // ListHandlers lists the handlers and their status.

@@ -14,7 +14,9 @@ import (
 
 // ListKeys lists the epochs (generations of the gossip key), newest first, and the epoch that each member uses.
 func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error) {
+	self, _ := s.Node.Member(s.Node.Name())
 	out := &secgossipv1.ListKeysResponse{
+		Node: s.Node.Name(), IsKeeper: self.Keeper,
 		Keeper: s.Node.ActingKeeper(), RotateEveryS: uint64(s.Node.RotateEvery() / time.Second),
 	}
 	for _, m := range s.Node.Members() {
@@ -47,6 +49,8 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 			Fingerprint: e.Fingerprint,
 			HeldBy:      uint32(e.HeldBy),
 			Sealed:      e.Sealed,
+			Keeper:      e.Keeper,
+			Reason:      e.Reason,
 		})
 	}
 	return out, nil
@@ -58,8 +62,10 @@ func (s *service) RotateKeys(
 	stream secgossipv1connect.AgentServiceRotateKeysServerStream,
 ) error {
 	if req.GetDryRun() {
+		s.auditChange(ctx, "", "dry run", nil)
 		return s.dryRunRotation(ctx, stream)
 	}
+	s.auditChange(ctx, "", "gossip key", nil)
 	steps, err := s.rotationFunc(req)
 	if err != nil {
 		return err

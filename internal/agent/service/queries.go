@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -48,6 +49,10 @@ func (s *service) AskQuery(
 	defer asked.Discard()
 	if err := rpc.CheckRoomToWait(ctx); err != nil && outcome.IsHeldQuery(asked.Query.Name, asked.Query.Timeout) {
 		return err
+	}
+	// The observer records the queries for this host. Built-in queries only read, so they get no record.
+	if q := asked.Query; !strings.HasPrefix(q.Name, "_") && !q.For(s.Node.Name(), s.Node.Tags()) {
+		s.AuditRequest("query", principal, q.Name, q.ID, 1)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

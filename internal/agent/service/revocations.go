@@ -43,7 +43,7 @@ func (s *service) Revoke(ctx context.Context, req *secgossipv1.RevokeRequest) (*
 		if target.isCallerExempt {
 			return nil, errRevokeSelf
 		}
-		revoked, err := s.Node.RevokeAll(s.Context, target.buildRequests())
+		revoked, err := s.revokeTarget(target, target.buildRequests())
 		return s.auditAndBuildResponse(ctx, revoked, err)
 	})
 }

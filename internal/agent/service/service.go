@@ -20,9 +20,12 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/agent/evictions"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/limit/slots"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -39,6 +42,9 @@ type Config struct {
 	Layers   []handler.Layer // sandbox mechanisms that confine this process
 	Logger   *slog.Logger
 	RPCAddr  string // address at which local clients reach the agent
+
+	AuditLog  *audit.Log
+	Evictions *evictions.Tracker
 
 	Context context.Context // cancelled when the agent stops
 	LeaveCh <-chan struct{} // closed when the node has left
@@ -61,6 +67,12 @@ type Process interface {
 	SyncEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
 	// Audit records an authorization decision and the name that the call affects.
 	Audit(r rpcauth.AuditRecord, about string)
+	// AuditRequest records an event or a query that this agent has accepted for other hosts. count is the size of a batch.
+	AuditRequest(action string, by *rpcauth.Principal, name string, id [16]byte, count int)
+	// ImportIssued imports the records of `pki issue`, and returns the clients that it made here within an hour.
+	ImportIssued(ctx context.Context) (recent []enrollments.Key, err error)
+	// SuggestEventName returns a similar name that has a handler here, if no handler matches the name.
+	SuggestEventName(name string) string
 	// Background runs a function that must outlive its call, and the agent waits for that function. Background
 	// returns false if the agent is stopping.
 	Background(func()) bool
@@ -101,7 +113,9 @@ func (s *service) toRPCError(err error) error {
 	case isAnyOf(secgossip.ErrNotKeeper, secgossip.ErrNoEpoch, secgossip.ErrRotating, secgossip.ErrClock,
 		secgossip.ErrStale, secgossip.ErrTogether, secgossip.ErrPunctuation):
 		code = connect.CodeFailedPrecondition
-	case isAnyOf(secgossip.ErrStep, secgossip.ErrRevoke, secgossip.ErrRevocations):
+	case isAnyOf(secgossip.ErrRevocations):
+		return newRefusal(connect.CodeOutOfRange, problem.RevocationsFull.Explain(err))
+	case isAnyOf(secgossip.ErrStep, secgossip.ErrRevoke):
 		code = connect.CodeOutOfRange
 	case isAnyOf(secgossip.ErrTooLarge, secgossip.ErrPayload, errFollowTimeout, secgossip.ErrOrigin, errQueryID),
 		// A signed event or query is malformed, outside its validity period or not trusted.

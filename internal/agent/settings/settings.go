@@ -98,7 +98,7 @@ func (s *Settings) keys() []key {
 			""), atRestart,
 			"allow members of this Unix `GROUP` to inspect and reload the agent, like root (default none)"},
 		{"rotate-every", singleField(&s.RotateEvery, parseRotateEvery,
-			"1h"), atRestart, "on a keeper, replace the gossip key after this `DURATION`"},
+			"1h"), atReload, "on a keeper, replace the gossip key after this `DURATION`"},
 		{"state-dir", singleField(&s.StateDir, parseStateDir,
 			""), atRestart, "write state to `DIR`, so that the home can be read-only (default $STATE_DIRECTORY, or " +
 			homedir.InstalledStateDir + " for " + homedir.InstalledHome + " if it exists, else the home)"},

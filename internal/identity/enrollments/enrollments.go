@@ -184,29 +184,9 @@ func (e *Enrollment) NameTakenReason() string {
 // and all its keys. It matches the other inviters only by key, because their names may have been reused. The second
 // argument is the key of a trusted identity. InvitedBy omits that identity and does not follow its invitations.
 func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
-	by := make(map[string]bool)
-	var keys [][32]byte
-	for _, enrollment := range l.FindByName(pki.KindClient, client) {
-		keys = append(keys, enrollment.Key)
-		by[string(enrollment.Key[:])] = true
-	}
-	found := make(map[int]bool)
-	for more := true; more; {
-		more = false
-		for i, enrollment := range l {
-			if found[i] || !by[string(enrollment.InviterKey)] && enrollment.Inviter != client ||
-				bytes.Equal(enrollment.Key[:], trusted) {
-				continue
-			}
-			found[i], by[string(enrollment.Key[:])], more = true, true, true
-		}
-	}
-	for i, enrollment := range l {
-		if found[i] && !(enrollment.Kind == pki.KindClient && enrollment.Name == client) &&
-			!slices.Contains(keys, enrollment.Key) {
-			all = append(all, enrollment)
-		}
-	}
+	var trustedKey Key
+	copy(trustedKey[:], trusted)
+	all = l.GuestsOf(l.KeysOfClient(client), trustedKey).Merge()
 	slices.SortStableFunc(all, func(a, b Enrollment) int {
 		return cmp.Or(cmp.Compare(a.FirstBegin, b.FirstBegin), cmp.Compare(b.Kind, a.Kind))
 	})

@@ -108,10 +108,16 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 		}
 		return errors.Join(draft.writeNodeTrustLists(trust.TrustLists()), draft.writeCommonFiles(bundle, order.Config))
 	})
-	if err == nil && token != nil {
+	if err != nil {
+		return err
+	}
+	if token != nil {
 		h.recordToken(token, order.OnUnlisted)
 	}
-	return err
+	if err := h.recordNode(target); err != nil && order.OnUnlisted != nil {
+		order.OnUnlisted(err)
+	}
+	return nil
 }
 
 // IssueClient creates a home for a client at target.

@@ -107,21 +107,51 @@ func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error
 	return nil
 }
 
-// ExchangeEnrollments merges the enrollment list of another keeper and the clients that commands have issued on this
-// host. It returns the encoded list of this keeper.
-func (i *Issuer) ExchangeEnrollments(peerList []byte, byCommands []*rpcauth.Token) ([]byte, error) {
+// ExchangeEnrollments merges the enrollment list of another keeper. It returns the encoded list of this keeper.
+func (i *Issuer) ExchangeEnrollments(peerList []byte) ([]byte, error) {
 	more, err := enrollments.Parse(peerList)
 	if err != nil {
 		return nil, err
-	}
-	for _, token := range byCommands {
-		enrollment := enrollments.FromToken(token)
-		enrollment.ByCommand = true
-		more = append(more, enrollment)
 	}
 	i.enrollmentBook.Add(i.now(), more...)
 	if err := i.enrollmentBook.Save(); err != nil {
 		return nil, err
 	}
 	return i.enrollmentBook.All().Encode()
+}
+
+// recentIssueAge is how long a client from `pki issue` proves that its user is root on this keeper.
+const recentIssueAge = time.Hour
+
+// ImportIssued merges the identities that commands have issued on this host. It returns the identities that the list
+// lacked, and the clients that were first issued within recentIssueAge.
+func (i *Issuer) ImportIssued(byCommands enrollments.List) (added, recent enrollments.List) {
+	i.mu.Lock() // only one of two concurrent calls reports an identity as added
+	added = byCommands.WithoutKeys(i.enrollmentBook.All().Keys())
+	i.enrollmentBook.Add(i.now(), byCommands...)
+	i.mu.Unlock()
+	_ = i.enrollmentBook.Save() // ExchangeEnrollments repeats the write, and returns its error
+	return added, slices.DeleteFunc(i.enrollmentBook.All().FindByKeys(byCommands.Keys()),
+		func(one enrollments.Enrollment) bool {
+			return one.Kind != pki.KindClient || one.Inviter != "" || i.now().Sub(one.EnrolledAt()) > recentIssueAge
+		})
+}
+
+// ListUses returns the keys that have enrolled with an invitation. isKnown is false unless the issuer stores it.
+func (i *Issuer) ListUses(id pki.Name) (keys []enrollments.Key, isKnown bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, open := range i.book.openInvitations {
+		if rpcauth.InvitationName(open.Host) != id {
+			continue
+		}
+		if open.UsedAt != 0 {
+			keys = append(keys, open.SigningKey)
+		}
+		for _, use := range open.Uses {
+			keys = append(keys, use.Key)
+		}
+		return keys, true
+	}
+	return nil, false
 }

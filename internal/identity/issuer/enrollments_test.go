@@ -17,7 +17,7 @@ import (
 // describeEnrollments returns the enrollments of a keeper as text, such as "alice by operator".
 func (l *lab) describeEnrollments(i *Issuer) string {
 	l.t.Helper()
-	raw, err := i.ExchangeEnrollments(nil, nil)
+	raw, err := i.ExchangeEnrollments(nil)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -59,9 +59,9 @@ func TestInviterIsRecorded(t *testing.T) {
 	if got, want := l.describeEnrollments(other), "alice by"; got != want {
 		t.Errorf("another keeper: got %q, want %q", got, want)
 	}
-	list, err := i.ExchangeEnrollments(nil, nil)
+	list, err := i.ExchangeEnrollments(nil)
 	if err == nil {
-		_, err = other.ExchangeEnrollments(list, nil)
+		_, err = other.ExchangeEnrollments(list)
 	}
 	if got, want := l.describeEnrollments(other), "web-2 by operator, alice by operator"; err != nil || got != want {
 		t.Errorf("when it has heard of the first: got %q (%v), want %q", got, err, want)
@@ -75,12 +75,12 @@ func TestClientNameIsNotIssuedTwice(t *testing.T) {
 	if _, err := i.Enroll(l.request(l.invite(i, clientOf("alice"))), ""); err != nil {
 		t.Fatal(err)
 	}
-	list, err := i.ExchangeEnrollments(nil, nil)
+	list, err := i.ExchangeEnrollments(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	other := l.startOtherKeeper()
-	if _, err := other.ExchangeEnrollments(list, nil); err != nil {
+	if _, err := other.ExchangeEnrollments(list); err != nil {
 		t.Fatal(err)
 	}
 	for _, i := range []*Issuer{i, other} {
@@ -111,7 +111,10 @@ func TestNameOfCommandIssuedClientIsNotIssuedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := i.ExchangeEnrollments(nil, []*rpcauth.Token{operator}); err != nil {
+	byCommand := enrollments.FromToken(operator)
+	byCommand.ByCommand = true
+	i.ImportIssued(enrollments.List{byCommand})
+	if _, err := i.ExchangeEnrollments(nil); err != nil {
 		t.Fatal(err)
 	}
 	if answer, err := i.Enroll(l.request(l.invite(i, clientOf("operator"))), ""); err != nil || answer.Refusal != enroll.Taken || !strings.Contains(answer.Detail, "operator exists since") {
@@ -154,16 +157,16 @@ func TestFinalClientCannotInviteLongerLivedClient(t *testing.T) {
 func TestMalformedEnrollmentListIsRefused(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
-	list, err := i.ExchangeEnrollments(nil, nil)
+	list, err := i.ExchangeEnrollments(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, wrong := range [][]byte{[]byte("noise"), append(slices.Clone(list), 0, 1, 0), make([]byte, enrollments.MaxSize+1)} {
-		if _, err := i.ExchangeEnrollments(wrong, nil); err == nil {
+		if _, err := i.ExchangeEnrollments(wrong); err == nil {
 			t.Errorf("%d bytes were accepted", len(wrong))
 		}
 	}
-	if _, err := i.ExchangeEnrollments(nil, nil); errors.Is(err, errNameTaken) || l.describeEnrollments(i) != "" {
+	if _, err := i.ExchangeEnrollments(nil); errors.Is(err, errNameTaken) || l.describeEnrollments(i) != "" {
 		t.Errorf("known are %q (%v)", l.describeEnrollments(i), err)
 	}
 }

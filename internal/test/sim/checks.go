@@ -37,7 +37,7 @@ var randomChecks = []string{
 	"evictions succeed", "evictions last", "evictions replace the key at once", "revocations spread",
 	"evicted clients are refused", "evicted clients start nothing", "evicted hosts get no events",
 	"honest clients stay accepted", "honest hosts stay members", "one epoch is in use", "old epochs are removed",
-	"trust lists end all clients", "the root key is replaced",
+	"trust lists end all clients", "the root key is replaced", "thieves are evicted or named", "honest guests stay",
 
 	"agents keep running", "agents stop", "files survive crashes",
 }

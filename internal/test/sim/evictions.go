@@ -16,7 +16,6 @@ type eviction struct {
 	begunAt     time.Time
 	confirmedAt map[*host]time.Time // end of the first command that named the host as confirmed
 	output      string              // of `evict` and `status`
-	isSkewed    bool                // the clocks of the keepers differed by more than the age of the identity
 	isComplete  bool                // a recovery has checked the eviction
 }
 
@@ -58,7 +57,6 @@ func (w *world) beginClientEviction(c *client) *eviction {
 		w.ci = nil
 	}
 	c.eviction = w.beginEviction("client", c.name)
-	c.eviction.isSkewed = time.Since(c.addedAt) < 2*maxSkew && w.hadKeeperTrouble(skewedClock, c.addedAt)
 	return c.eviction
 }
 
@@ -117,9 +115,7 @@ func (s *step) evictClient() {
 // tryEvictedClient checks that a host refuses a client whose eviction it has confirmed.
 func (s *step) tryEvictedClient(c *client, at *host) {
 	if r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone); c.eviction.isConfirmedBy(at, r.begunAt) {
-		s.expectf("evicted clients are refused",
-			r.code != 0 || s.isKnownFailure("evict-with-skewed-keeper", c.eviction.isSkewed),
-			"%s accepts an event of %s", at.name, c.name)
+		s.expectf("evicted clients are refused", r.code != 0, "%s accepts an event of %s", at.name, c.name)
 	}
 }
 
@@ -173,8 +169,7 @@ func (s *step) banNames() {
 func (h *host) checkPrincipal(r *run, principal string) {
 	for _, e := range h.world.evictions {
 		if e.kind == "client" && e.isConfirmedBy(h, time.Now()) {
-			h.world.expectf("evicted clients start nothing",
-				e.name != principal || h.world.isKnownFailure("evict-with-skewed-keeper", e.isSkewed),
+			h.world.expectf("evicted clients start nothing", e.name != principal,
 				"%s runs %s for %d of %s", h.name, r.program, r.input, principal)
 		}
 	}

@@ -7,8 +7,6 @@ import "slices"
 // knownFailures lists the faults of the product that have no fix yet. It maps the story that shows a fault to the
 // check that the fault violates. The story fails when the fault is gone, so that a fix also removes its entry.
 var knownFailures = map[string]string{
-	// An eviction spares a new client if the clock of its issuer was ahead, although within the tolerance.
-	"evict-with-skewed-keeper": "evicted clients are refused",
 	// A host that is restored before it has reported the start of its step counts as "no handler".
 	"restore-as-a-step-begins": rolloutsEndRight,
 	// A host rejects an epoch from a time when all clocks were days behind. The keeper waits 20 s for that host before

@@ -127,6 +127,8 @@ func (s *step) takeLastRound(lot int) {
 		s.replaceRootKey()
 	case lot == 6:
 		s.repairRollout()
+	case lot < 9:
+		s.sufferRandomTheft()
 	default:
 		return
 	}

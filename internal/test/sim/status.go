@@ -196,6 +196,9 @@ func (w *world) isWarningJustified(at *host, warning warning) bool {
 	if warning.Code == "handler-failed" && slices.ContainsFunc(w.evictions, isRevoked) {
 		return true // the eviction has prevented a run that was about to start
 	}
+	if warning.Code == "eviction-unconfirmed" {
+		return w.mayLackConfirmation()
+	}
 	about := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !warning.isAbout(at, h) })
 	if len(about) > 1 && len(warning.Nodes) == 0 {
 		about = slices.DeleteFunc(about, func(h *host) bool { return h == at })

@@ -35,6 +35,11 @@ func listStories() map[string]func(*step) {
 		"clock-jump-in-query":    (*step).correctClocksInQuery,
 		"replaced-event":         (*step).replaceEvent,
 
+		"stolen-client":            theftStory(stolenClient, false),
+		"stolen-client-and-guests": theftStory(stolenClient, true),
+		"stolen-host":              theftStory(stolenHost, false),
+		"stolen-invitation":        theftStory(stolenInvitation, false),
+
 		"one-public-host":         (*step).restartOnlyPublicHost,
 		"public-host-reboots":     (*step).rebootOnlyPublicHost,
 		"old-epochs-with-nat":     (*step).removeEpochsWithNAT,

@@ -44,6 +44,9 @@ type Rotator struct {
 	rotateMu sync.Mutex // held during a rotation, or a manual Install, Use or Remove
 	signMu   sync.Mutex // held while this node signs and distributes epoch statements
 	revokeMu sync.Mutex // held while a revocation is signed and stored
+	ordersMu sync.Mutex // held from the check of the capacity until the checked orders are stored
+
+	intervalChange atomic.Pointer[intervalChange] // nil until SetInterval
 
 	followMu   sync.Mutex
 	lastEpochs map[uint64]Event // epochs at the last applyKeyring, by number; guarded by followMu

@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
@@ -64,7 +65,10 @@ func (m *Monitor) clusterProblems() (all []problem.Problem) {
 		all = append(all, problem.NoEpoch.New())
 	}
 	all = append(all, m.missingKeeperProblems()...)
-	if age := m.config.Clock.Cluster().Sub(m.config.Epochs.CreatedAt()); epoch > 0 && age > 2*m.config.RotateEvery {
+	if count := m.config.Revocations.CountIfCrowded(); count > 0 {
+		all = append(all, problem.RevocationsCrowded.New(count, epochs.ReserveBegin))
+	}
+	if m.config.Epochs.IsOverdue() {
 		all = append(all, problem.EpochOverdue.New(epoch))
 	}
 	caught := slices.DeleteFunc(slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())), func(name string) bool {

@@ -73,6 +73,7 @@ type Epochs interface {
 	PrimaryEpoch() uint64 // 0 if this node has no epoch
 	CreatedAt() time.Time
 	UsedSince() time.Time
+	IsOverdue() bool
 	// ActingKeeper returns the keeper that rotates keys, or "" if no keeper can.
 	ActingKeeper() string
 }
@@ -118,6 +119,7 @@ type Roster interface {
 // Revocations looks up the revocations that are in effect.
 type Revocations interface {
 	ListForNode(name pki.Name, key ed25519.PublicKey) []*epochs.VerifiedRevocation
+	CountIfCrowded() int
 }
 
 // LocalNode provides the credential and the advertised address of this node.

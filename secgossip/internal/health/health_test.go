@@ -83,9 +83,13 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 	})
 }
 
-func (n *node) PrimaryEpoch() uint64                { return n.epoch }
-func (n *node) CreatedAt() time.Time                { return n.epochCreatedAt }
-func (n *node) UsedSince() time.Time                { return n.epochUsed }
+func (n *node) PrimaryEpoch() uint64 { return n.epoch }
+func (n *node) CreatedAt() time.Time { return n.epochCreatedAt }
+func (n *node) UsedSince() time.Time { return n.epochUsed }
+func (n *node) IsOverdue() bool {
+	return n.PrimaryEpoch() > 0 && n.Cluster().Sub(n.CreatedAt()) > 2*time.Hour
+}
+func (n *node) CountIfCrowded() int                 { return 0 }
 func (n *node) ActingKeeper() string                { return n.keeper }
 func (n *node) SuspicionTimeout() time.Duration     { return 24 * time.Second }
 func (n *node) MissedEvents() []persist.MissedEvent { return n.missedEvents }

@@ -14,10 +14,12 @@
 package secgossipv1connect
 
 import (
-	connect "connectrpc.com/connect/v2"
 	context "context"
-	v1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	sync "sync"
+
+	connect "connectrpc.com/connect/v2"
+
+	v1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
 const (
@@ -92,6 +94,14 @@ const (
 	// AgentServiceListInvitationsProcedure is the procedure name of the AgentService's ListInvitations
 	// RPC.
 	AgentServiceListInvitationsProcedure = "/secgossip.v1.AgentService/ListInvitations"
+	// AgentServiceListEnrollmentsProcedure is the procedure name of the AgentService's ListEnrollments
+	// RPC.
+	AgentServiceListEnrollmentsProcedure = "/secgossip.v1.AgentService/ListEnrollments"
+	// AgentServiceListAuditRecordsProcedure is the procedure name of the AgentService's
+	// ListAuditRecords RPC.
+	AgentServiceListAuditRecordsProcedure = "/secgossip.v1.AgentService/ListAuditRecords"
+	// AgentServiceSyncAuditLogProcedure is the procedure name of the AgentService's SyncAuditLog RPC.
+	AgentServiceSyncAuditLogProcedure = "/secgossip.v1.AgentService/SyncAuditLog"
 	// AgentServiceRenewClientProcedure is the procedure name of the AgentService's RenewClient RPC.
 	AgentServiceRenewClientProcedure = "/secgossip.v1.AgentService/RenewClient"
 	// AgentServiceReplaceRootProcedure is the procedure name of the AgentService's ReplaceRoot RPC.
@@ -305,6 +315,27 @@ var (
 			Procedure:  AgentServiceListInvitationsProcedure,
 		}
 	})
+	agentServiceListEnrollmentsSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("ListEnrollments"),
+			Procedure:  AgentServiceListEnrollmentsProcedure,
+		}
+	})
+	agentServiceListAuditRecordsSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("ListAuditRecords"),
+			Procedure:  AgentServiceListAuditRecordsProcedure,
+		}
+	})
+	agentServiceSyncAuditLogSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("SyncAuditLog"),
+			Procedure:  AgentServiceSyncAuditLogProcedure,
+		}
+	})
 	agentServiceRenewClientSpec = sync.OnceValue(func() connect.Spec {
 		return connect.Spec{
 			StreamType: connect.StreamTypeUnary,
@@ -449,6 +480,14 @@ type AgentServiceClient interface {
 	// ListInvitations returns the invitations that hosts and clients can still use at this
 	// agent. Grant: enroll:mint or token:mint.
 	ListInvitations(context.Context, *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error)
+	// ListEnrollments returns the hosts and clients that all keepers have issued. It must run on a
+	// keeper. Grant: admin.
+	ListEnrollments(context.Context, *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error)
+	// ListAuditRecords returns the latest records of this agent's audit log. Grant: admin.
+	ListAuditRecords(context.Context, *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error)
+	// SyncAuditLog returns when the audit log on disk has the records of all earlier calls.
+	// Grant: admin.
+	SyncAuditLog(context.Context, *v1.SyncAuditLogRequest) (*v1.SyncAuditLogResponse, error)
 	// RenewClient renews the certificate and the token of a client, with the same key and grants. Any
 	// agent can serve this call, and forwards the request to a keeper. Grant: any.
 	RenewClient(context.Context, *v1.RenewClientRequest) (*v1.RenewClientResponse, error)
@@ -695,6 +734,14 @@ type AgentServiceHandler interface {
 	// ListInvitations returns the invitations that hosts and clients can still use at this
 	// agent. Grant: enroll:mint or token:mint.
 	ListInvitations(context.Context, *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error)
+	// ListEnrollments returns the hosts and clients that all keepers have issued. It must run on a
+	// keeper. Grant: admin.
+	ListEnrollments(context.Context, *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error)
+	// ListAuditRecords returns the latest records of this agent's audit log. Grant: admin.
+	ListAuditRecords(context.Context, *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error)
+	// SyncAuditLog returns when the audit log on disk has the records of all earlier calls.
+	// Grant: admin.
+	SyncAuditLog(context.Context, *v1.SyncAuditLogRequest) (*v1.SyncAuditLogResponse, error)
 	// RenewClient renews the certificate and the token of a client, with the same key and grants. Any
 	// agent can serve this call, and forwards the request to a keeper. Grant: any.
 	RenewClient(context.Context, *v1.RenewClientRequest) (*v1.RenewClientResponse, error)
@@ -753,6 +800,9 @@ func RegisterAgentServiceHandler(server *connect.Server, svc AgentServiceHandler
 		connect.Method{Spec: agentServicePrepareEventSpec(), Handler: adapter.prepareEvent},
 		connect.Method{Spec: agentServiceInviteSpec(), Handler: adapter.invite},
 		connect.Method{Spec: agentServiceListInvitationsSpec(), Handler: adapter.listInvitations},
+		connect.Method{Spec: agentServiceListEnrollmentsSpec(), Handler: adapter.listEnrollments},
+		connect.Method{Spec: agentServiceListAuditRecordsSpec(), Handler: adapter.listAuditRecords},
+		connect.Method{Spec: agentServiceSyncAuditLogSpec(), Handler: adapter.syncAuditLog},
 		connect.Method{Spec: agentServiceRenewClientSpec(), Handler: adapter.renewClient},
 		connect.Method{Spec: agentServiceReplaceRootSpec(), Handler: adapter.replaceRoot},
 		connect.Method{Spec: agentServiceFetchTrustSpec(), Handler: adapter.fetchTrust},
@@ -968,6 +1018,18 @@ func (UnimplementedAgentServiceHandler) Invite(context.Context, *v1.InviteReques
 
 func (UnimplementedAgentServiceHandler) ListInvitations(context.Context, *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.ListInvitations is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) ListEnrollments(context.Context, *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.ListEnrollments is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) ListAuditRecords(context.Context, *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.ListAuditRecords is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) SyncAuditLog(context.Context, *v1.SyncAuditLogRequest) (*v1.SyncAuditLogResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.SyncAuditLog is not implemented")
 }
 
 func (UnimplementedAgentServiceHandler) RenewClient(context.Context, *v1.RenewClientRequest) (*v1.RenewClientResponse, error) {
@@ -1221,6 +1283,30 @@ func (c *agentServiceClient) Invite(ctx context.Context, req *v1.InviteRequest) 
 func (c *agentServiceClient) ListInvitations(ctx context.Context, req *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error) {
 	var res v1.ListInvitationsResponse
 	if err := c.client.CallUnary(ctx, agentServiceListInvitationsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) ListEnrollments(ctx context.Context, req *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error) {
+	var res v1.ListEnrollmentsResponse
+	if err := c.client.CallUnary(ctx, agentServiceListEnrollmentsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) ListAuditRecords(ctx context.Context, req *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error) {
+	var res v1.ListAuditRecordsResponse
+	if err := c.client.CallUnary(ctx, agentServiceListAuditRecordsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) SyncAuditLog(ctx context.Context, req *v1.SyncAuditLogRequest) (*v1.SyncAuditLogResponse, error) {
+	var res v1.SyncAuditLogResponse
+	if err := c.client.CallUnary(ctx, agentServiceSyncAuditLogSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -1594,6 +1680,42 @@ func (h agentServiceHandler) listInvitations(ctx context.Context, _ connect.Spec
 		return err
 	}
 	res, err := h.svc.ListInvitations(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) listEnrollments(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListEnrollmentsRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListEnrollments(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) listAuditRecords(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListAuditRecordsRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListAuditRecords(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) syncAuditLog(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.SyncAuditLogRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.SyncAuditLog(ctx, &req)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,12 @@ type KeysStatus struct {
 	RotateEveryS uint64      `json:"rotate_every_s"`
 	Keeper       string      `json:"keeper"`
 	Nodes        []NodeEpoch `json:"nodes"`
+
+	// Agents of earlier versions do not report the fields below.
+	Signer   string `json:"signed_by,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+	Node     string `json:"node,omitempty"`      // the answering agent
+	IsKeeper bool   `json:"is_keeper,omitempty"` // otherwise RotateEveryS has no effect
 }
 
 // NodeEpoch holds the epoch that one node uses.
@@ -26,10 +32,14 @@ type NodeEpoch struct {
 
 // KeysStatusOf converts the answer to ListKeys.
 func KeysStatusOf(answer *secgossipv1.ListKeysResponse, now time.Time) KeysStatus {
-	v := KeysStatus{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []NodeEpoch{}}
+	v := KeysStatus{
+		RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []NodeEpoch{},
+		Node: answer.GetNode(), IsKeeper: answer.GetIsKeeper(),
+	}
 	for _, k := range answer.GetEpochs() {
 		if k.GetPrimary() {
 			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
+			v.Signer, v.Reason = k.GetKeeper(), k.GetReason()
 			v.AgeSeconds = int64(now.Sub(k.GetCreated().AsTime()).Seconds())
 		}
 	}

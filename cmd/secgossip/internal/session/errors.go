@@ -76,8 +76,9 @@ func (s *Session) ExplainCallError(err error) error {
 			problem.OnOther("secgossip enroll"))
 	case errors.Is(err, pki.ErrRootReplaced):
 		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
-			"its agent does not know the new root yet. Reload it: {} on that host, or SIGHUP",
-			problem.Here("systemctl reload secgossip"))
+			"its agent does not use the new root key yet. Reload it: {} on that host, or SIGHUP. "+
+				"If it is a keeper that was absent during the change, {}",
+			problem.Here("systemctl reload secgossip"), problem.RootMissed.Fix.With("NAME"))
 	case errors.Is(err, pki.ErrSignerRevoked):
 		return problem.New(fmt.Errorf("%w: %s: %w", ErrUnreachable, addr, RootCause(err)),
 			"another keeper gives it a new certificate within a minute: try again then")

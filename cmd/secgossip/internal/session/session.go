@@ -16,6 +16,7 @@ type Session struct {
 	*client.Client
 	Operator *homedir.Client // client identity; nil if the session uses only the host socket
 	Addr     string          // agent address, formatted for error messages
+	Agents   string          // all agents of the session, as a list for client.New
 	Failover *rpc.Failover   // nil unless the session has several agents
 
 	IsLocalAgent bool           // the agent belongs to this home and runs on this host

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -49,6 +50,13 @@ func openConsole(t *testing.T) *console {
 		Runs: func(_ context.Context, host, id string) ([]Run, error) {
 			output := []Output{{Source: "stderr", Text: "written on " + host}}
 			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
+		},
+		Security: func(context.Context) []Table {
+			name := c.view.Load().Cluster
+			return []Table{
+				{Title: "Clients", Columns: []string{"Name", "Grants"}, Rows: slices.Repeat([][]string{{name, "admin"}}, 30)},
+				{Title: "Evictions"}, {Title: "Refused calls at " + name, Note: "this needs the grant `admin`"},
+			}
 		},
 		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
 			c.fired.Store(new(action + " " + input["name"] + " " + input["payload"]))
@@ -105,7 +113,7 @@ func (c *console) openTab(title string) {
 func (c *console) visitAllViews(host, value, change, condition string) {
 	for _, parts := range [][2]string{
 		{}, {"hosts"}, {"hosts", host}, {"values"}, {"values", value}, {"changes"}, {"changes", change},
-		{"cluster"}, {"log"},
+		{"cluster"}, {"security"}, {"log"},
 	} {
 		c.Evaluate(fmt.Sprintf("location.hash = '#/' + %q + '/' + encodeURIComponent(%q)", parts[0], parts[1]))
 		c.Await(fmt.Sprintf("document.querySelector('.view').rowKey === %q", parts[0]+","+parts[1]))
@@ -185,6 +193,12 @@ func followFailureAndRollback(c *console) {
 	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2, repaired after 4 min')")
 	c.awaitText(".repairs", "deploy v2 failed on web-2, 9 h ago")
 	c.Await("document.querySelector('.band.bad').offsetWidth > 5")
+
+	c.openTab("Security")
+	c.awaitText("tbody tr", "shopadmin")
+	c.awaitText("main", "EvictionsNone.")
+	c.awaitText("main", "Refused calls at shop")
+	c.awaitText("main code", "admin")
 
 	brightness := `getComputedStyle(document.body).%s.match(/\d+/g).reduce((sum, part) => sum + Number(part), 0)`
 	difference := fmt.Sprintf(brightness+" - "+brightness, "color", "backgroundColor")

@@ -34,6 +34,8 @@ type Page struct {
 	View func() View
 	// Runs returns the latest runs on a host, newest first. If id is not empty, it selects a value or an event.
 	Runs func(ctx context.Context, host, id string) ([]Run, error)
+	// Security returns the tables of the page Security.
+	Security func(context.Context) []Table
 	// Do performs an action that the user requested, and returns a message for the user.
 	Do func(ctx context.Context, action string, input map[string]string) (result string, err error)
 
@@ -99,6 +101,7 @@ func (p *Page) handler(host string) http.Handler {
 	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
 	mux.Handle("GET /view", requireKey(p.key, p.serveView))
 	mux.Handle("GET /runs", requireKey(p.key, p.serveRuns))
+	mux.Handle("GET /security", requireKey(p.key, p.serveSecurity))
 	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
 	return withBrowserChecks(host, mux)
 }
@@ -144,6 +147,10 @@ func isEqualSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(
 
 func (p *Page) serveView(w http.ResponseWriter, _ *http.Request) { writeJSON(w, p.View()) }
 
+func (p *Page) serveSecurity(w http.ResponseWriter, r *http.Request) {
+	writeJSON(w, p.Security(r.Context()))
+}
+
 func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
 	runs, err := p.Runs(r.Context(), r.FormValue("host"), r.FormValue("id"))
 	if err != nil {
@@ -153,7 +160,7 @@ func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, runs)
 }
 
-func writeJSON[T View | []Run | map[string]string](w http.ResponseWriter, data T) {
+func writeJSON[T View | []Run | []Table | map[string]string](w http.ResponseWriter, data T) {
 	var out bytes.Buffer
 	if err := json.NewEncoder(&out).Encode(data); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -88,3 +88,14 @@ type Output struct {
 	Source string `json:"source"`
 	Text   string `json:"text"`
 }
+
+// Table is a list on the page Security.
+type Table struct {
+	Title   string     `json:"title"`
+	Columns []string   `json:"columns"`
+	Rows    [][]string `json:"rows"`
+	Note    string     `json:"note"` // why the list is missing or incomplete
+}
+
+// AddRow appends a row, which has one cell for each column.
+func (t *Table) AddRow(cells ...string) { t.Rows = append(t.Rows, cells) }

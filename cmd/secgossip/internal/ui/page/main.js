@@ -7,6 +7,7 @@ import {formatAge, second} from './format.js';
 import {hostView, hostsView} from './hosts.js';
 import {countProblems, overview} from './overview.js';
 import {empty, heading} from './parts.js';
+import {securityView} from './security.js';
 import {addressOf, call, readAddress} from './state.js';
 import {valueView, valuesView} from './values.js';
 
@@ -17,6 +18,7 @@ const tabs = [
   ['values', 'Values', valuesView, valueView],
   ['changes', 'Changes', changesView, changeView],
   ['cluster', 'Cluster', clusterView],
+  ['security', 'Security', securityView],
   ['log', 'Log', logView],
 ];
 

@@ -1,0 +1,193 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// securityPeriod and maxSecurityRecords limit the rotations and refusals on the page Security.
+	securityPeriod     = 7 * 24 * time.Hour
+	maxSecurityRecords = 100
+
+	// endingPeriod is the remaining lifetime below which the page lists a client or an authority.
+	endingPeriod = 30 * 24 * time.Hour
+)
+
+// securityReader fills the tables of the page Security.
+type securityReader struct {
+	*session.Session
+	ctx     context.Context
+	clients []*secgossipv1.Enrollment // set by readClients
+}
+
+// ReadSecurity returns the tables of the page Security. A table that the client may not read has only a note. node is
+// the name of the agent.
+func ReadSecurity(ctx context.Context, s *session.Session, node string) (tables []ui.Table) {
+	ctx, cancel := context.WithTimeout(ctx, 3*s.Timeout)
+	defer cancel()
+	r := &securityReader{Session: s, ctx: ctx}
+	add := func(title string, read func(*ui.Table) error, grants ...rpcauth.Verb) {
+		table := ui.Table{Title: title}
+		// The agent would record a call without the grant as a refusal.
+		if len(grants) > 0 && !s.IsGranted(grants...) {
+			table.Note = fmt.Sprintf("this needs a client with the grant `%s`", grants[0])
+		} else if err := read(&table); connect.CodeOf(err) == connect.CodeUnimplemented {
+			table.Note = "the agent has an older version, which does not report this"
+		} else if err != nil {
+			table.Note = rpc.ErrorText(err)
+		}
+		tables = append(tables, table)
+	}
+	add("Key rotations of the last 7 days", r.readRotations, rpcauth.Admin)
+	add("Clients", r.readClients, rpcauth.Admin)
+	add("Certificates that end soon", r.readEndingCertificates)
+	add("Open invitations at "+node, r.readInvitations, rpcauth.EnrollMint, rpcauth.TokenMint)
+	add("Evictions", r.readEvictions)
+	add("Refused calls at "+node+" in the last 7 days", r.readRefusals, rpcauth.Admin)
+	add("Sandbox layers on "+node, r.readLayers)
+	return tables
+}
+
+func formatTime(t *timestamppb.Timestamp) string { return term.FormatDate(t.AsTime()) }
+
+// readAudit adds a row for each recent record that req selects, newest first.
+func (r *securityReader) readAudit(
+	t *ui.Table, req *secgossipv1.ListAuditRecordsRequest, cellsOf func(*secgossipv1.AuditRecord) []string,
+) error {
+	req.Since, req.Limit = timestamppb.New(time.Now().Add(-securityPeriod)), maxSecurityRecords
+	answer, err := r.ListAuditRecords(r.ctx, req)
+	for _, record := range slices.Backward(answer.GetRecords()) {
+		t.AddRow(append([]string{formatTime(record.GetTime())}, cellsOf(record)...)...)
+	}
+	if answer.GetCut() || answer.GetDamage() != "" {
+		t.Note = "the list is incomplete: `secgossip audit show` on that host has the rest"
+	}
+	return err
+}
+
+func (r *securityReader) readRotations(t *ui.Table) error {
+	t.Columns = []string{"Time", "Key", "Keeper", "Reason"}
+	return r.readAudit(t, &secgossipv1.ListAuditRecordsRequest{What: "epoch", Name: "use *"},
+		func(record *secgossipv1.AuditRecord) []string {
+			_, number, _ := strings.Cut(record.GetName(), " ")
+			return []string{number, record.GetBy(), record.GetDetail()}
+		})
+}
+
+func (r *securityReader) readRefusals(t *ui.Table) error {
+	t.Columns = []string{"Time", "Call", "Client", "Source", "Reason"}
+	return r.readAudit(t, &secgossipv1.ListAuditRecordsRequest{Refused: true},
+		func(record *secgossipv1.AuditRecord) []string {
+			return []string{record.GetWhat(), record.GetBy(), record.GetDetail(), record.GetResult()}
+		})
+}
+
+func (r *securityReader) readClients(t *ui.Table) error {
+	t.Columns = []string{"Name", "Grants", "Invited by", "Since", "Ends"}
+	answer, err := r.ListEnrollments(r.ctx, new(secgossipv1.ListEnrollmentsRequest))
+	for _, e := range answer.GetEnrollments() {
+		if e.GetClient() && !e.GetRevoked() {
+			r.clients = append(r.clients, e)
+			t.AddRow(e.GetName(), strings.Join(e.GetGrants(), ", "), e.GetBy(),
+				formatTime(e.GetSince()), formatTime(e.GetCertificate().GetUntil()))
+		}
+	}
+	if silent := answer.GetSilent(); len(silent) > 0 {
+		t.Note = "the list may be incomplete, because these keepers did not answer: " + strings.Join(silent, ", ")
+	}
+	return err
+}
+
+func (r *securityReader) readEndingCertificates(t *ui.Table) error {
+	t.Columns = []string{"Name", "Kind", "Ends"}
+	add := func(name, kind string, c *secgossipv1.Certificate, period time.Duration) {
+		if c.GetOverdue() || c != nil && time.Until(c.GetUntil().AsTime()) < period {
+			t.AddRow(name, kind, formatTime(c.GetUntil()))
+		}
+	}
+	answer, err := r.ListMembers(r.ctx, new(secgossipv1.ListMembersRequest))
+	for _, a := range answer.GetAuthorities() {
+		add(a.GetName(), a.GetClass(), a.GetCertificate(), endingPeriod)
+	}
+	for _, m := range answer.GetMembers() {
+		if m.GetStatus() != "evicted" {
+			add(m.GetName(), "host", m.GetCertificate(), 0) // a healthy host often has less than endingPeriod
+		}
+	}
+	for _, c := range r.clients {
+		add(c.GetName(), "client", c.GetCertificate(), endingPeriod)
+	}
+	if len(r.clients) == 0 {
+		t.Note = "clients are not included"
+	}
+	return err
+}
+
+func (r *securityReader) readInvitations(t *ui.Table) error {
+	t.Columns = []string{"Name", "Used", "Invited by", "Ends", "ID"}
+	answer, err := r.ListInvitations(r.ctx, new(secgossipv1.ListInvitationsRequest))
+	for _, i := range answer.GetInvitations() {
+		t.AddRow(i.GetName(), fmt.Sprintf("%d of %d", i.GetUsed(), i.GetHosts()), i.GetBy(), formatTime(i.GetEnds()), i.GetId())
+	}
+	return err
+}
+
+func (r *securityReader) readEvictions(t *ui.Table) error {
+	t.Columns = []string{"Name", "Kind", "Time", "Keeper", "Reason"}
+	answer, err := r.ListRevocations(r.ctx, new(secgossipv1.ListRevocationsRequest))
+	for _, v := range slices.Backward(answer.GetRevocations()) {
+		kind := map[bool]string{false: " host", true: " client"}[v.GetClient()]
+		t.AddRow(v.GetName(), v.GetVerb()+kind, formatTime(v.GetIssued()), v.GetKeeper(), v.GetReason())
+	}
+	if answer.GetTrustList() != nil {
+		t.Note = "a trust list is in force too: `secgossip evict --list` shows it"
+	}
+	return err
+}
+
+func (r *securityReader) readLayers(t *ui.Table) error {
+	t.Columns = []string{"Process", "Enforced", "Missing"}
+	add := func(process string, layers []*secgossipv1.Layer) {
+		names := make(map[bool][]string)
+		for _, layer := range layers {
+			names[layer.GetEnforced()] = append(names[layer.GetEnforced()], layer.GetName())
+		}
+		t.AddRow(process, strings.Join(names[true], ", "), strings.Join(names[false], ", "))
+	}
+	info, err := r.GetInfo(r.ctx, new(secgossipv1.GetInfoRequest))
+	if err != nil {
+		return err
+	}
+	var layers []*secgossipv1.Layer
+	entries := info.GetSections()["confinement"].GetValues()
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		_, _, isMissing := problem.ParseOlderLayer(entries[name])
+		layers = append(layers, &secgossipv1.Layer{Name: name, Enforced: !isMissing})
+	}
+	add("network process", layers)
+	if r.Operator != nil && r.Host == nil && !r.IsGranted(rpcauth.Monitor) {
+		t.Note = "handlers need a client with the grant `monitor`"
+		return nil
+	}
+	handlers, err := r.ListHandlers(r.ctx, new(secgossipv1.ListHandlersRequest))
+	for _, h := range handlers.GetHandlers() {
+		add("handler "+h.GetName(), h.GetLayers())
+	}
+	return err
+}

@@ -1,0 +1,53 @@
+package audit
+
+import (
+	"crypto/ed25519"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// Filter selects records. The zero value selects all records.
+type Filter struct {
+	Since     time.Time
+	By        string // actor or token id
+	Name      string // pattern of path.Match
+	Action    string
+	IsRefused bool // only records with a result
+}
+
+// Matches reports whether f selects r.
+func (f Filter) Matches(r Record) bool {
+	hasName, _ := path.Match(f.Name, r.Name) // a malformed pattern matches nothing
+	return !r.Time.Before(f.Since) && (f.By == "" || f.By == r.Actor || f.By == r.Token) && (f.Name == "" || hasName) &&
+		(f.Action == "" || f.Action == r.Action) && (!f.IsRefused || r.Result != "")
+}
+
+// Search returns the latest limit records that f selects, oldest first. It includes the records that wait for the disk,
+// and omits checkpoints and the heads of other logs. isCut reports whether older records match too. Search verifies the
+// chain within each file that it reads.
+func (l *Log) Search(f Filter, limit int) (found []Record, isCut bool, err error) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	isSkipped := func(r Record) bool { return r.Checkpoint != nil || r.Witness != nil || !f.Matches(r) }
+	l.mu.Lock()
+	found = slices.Clone(l.queue)
+	l.mu.Unlock()
+	found = slices.DeleteFunc(found, isSkipped)
+	key, _ := l.config.SigningKey.Public().(ed25519.PublicKey)
+	names, err := listLogFiles(l.config.Dir)
+	for _, name := range slices.Backward(names) {
+		var records []Record
+		_, err = readLogFile(filepath.Join(l.config.Dir, name), Head{}, true, key, l.config.Cluster,
+			func(r Record, _ Hash) error {
+				records = append(records, r)
+				return nil
+			})
+		isOlder := len(records) > 0 && records[0].Time.Before(f.Since)
+		if found = append(slices.DeleteFunc(records, isSkipped), found...); err != nil || isOlder || len(found) > limit {
+			break
+		}
+	}
+	return found[max(0, len(found)-limit):], len(found) > limit, err
+}

@@ -1,0 +1,171 @@
+package evictions
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// namingPeriod is how long `status` names a doubtful identity.
+const namingPeriod = 24 * time.Hour
+
+// Node is the part of secgossip.Node that a Tracker uses.
+type Node interface {
+	Name() string
+	Members() []secgossip.Member
+	Revocations() []secgossip.Revocation
+	RevokeAll(context.Context, []secgossip.RevocationRequest) (secgossip.Revoked, error)
+}
+
+// Config holds the dependencies of a Tracker.
+type Config struct {
+	Path   string // file of the open cases
+	Node   Node
+	Trust  *pki.Trust
+	Logger *slog.Logger
+
+	// Fetch returns the enrollments of all keepers, and the names of the keepers that did not answer. A keeper that
+	// answers has applied the revocations of this node, because each stream begins with their exchange.
+	Fetch func(context.Context) (all enrollments.List, silent []string, err error)
+}
+
+// Tracker stores evictions until all keepers have them. It is safe for concurrent use. It has at most one case for each
+// set of evicted keys, and a case ends with its revocation.
+type Tracker struct {
+	config   Config
+	reminder retry.Reminder // used only by FollowUp
+
+	mu        sync.Mutex
+	cases     []*openCase
+	isUnsaved bool
+}
+
+// openCase is an eviction with the progress of its follow-up.
+type openCase struct {
+	Eviction
+	Keepers    enrollments.List // keepers that have not sent their enrollments since the eviction
+	Confirmed  []string         // keepers that are known to have the revocation
+	Doubtful   enrollments.List
+	NamedUntil time.Time
+
+	isPending bool // the revocation is not in force yet
+}
+
+// Open returns a Tracker with the cases of earlier runs.
+func Open(config Config) *Tracker {
+	t := &Tracker{config: config}
+	text, err := os.ReadFile(config.Path)
+	if err == nil {
+		err = json.Unmarshal(text, &t.cases)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) || slices.Contains(t.cases, nil) {
+		t.cases = nil
+		config.Logger.Error("cannot read the unconfirmed evictions: repeat recent evictions", "error", err)
+	}
+	return t
+}
+
+// Revoke calls Node.RevokeAll for an eviction. It stores the case first, so that a crash cannot lose the case.
+func (t *Tracker) Revoke(
+	ctx context.Context, e Eviction, requests []secgossip.RevocationRequest,
+) (secgossip.Revoked, error) {
+	c := &openCase{Eviction: e, Keepers: t.listOtherKeepers(), isPending: true}
+	if len(c.Keepers) == 0 {
+		return t.config.Node.RevokeAll(ctx, requests)
+	}
+	t.update(func() { t.cases = append(t.cases, c) })
+	revoked, err := t.config.Node.RevokeAll(ctx, requests)
+	t.update(func() {
+		c.isPending, c.Confirmed = false, revoked.Confirmed
+		t.cases = slices.DeleteFunc(t.cases, func(other *openCase) bool {
+			if len(revoked.Revocations) == 0 {
+				return other == c
+			}
+			return other != c && !other.isPending && c.absorb(other)
+		})
+	})
+	return revoked, err
+}
+
+// absorb reports whether c repeats an earlier eviction. It then takes over the time and the findings of that eviction.
+func (c *openCase) absorb(earlier *openCase) bool {
+	if c.Name != earlier.Name || c.IsNode != earlier.IsNode || c.IsClient != earlier.IsClient ||
+		!slices.Equal(c.Keys, earlier.Keys) {
+		return false
+	}
+	c.Time, c.Invitees, c.WithInvited = earlier.Time, earlier.Invitees, c.WithInvited || earlier.WithInvited
+	c.Doubtful, c.NamedUntil = earlier.Doubtful, earlier.NamedUntil
+	return true
+}
+
+// update calls change with the lock, and stores the cases. FollowUp repeats a failed write.
+func (t *Tracker) update(change func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change()
+	t.saveLocked()
+}
+
+func (t *Tracker) saveLocked() {
+	text, err := json.Marshal(t.cases)
+	if err == nil {
+		err = disk.Write(t.config.Path, text)
+	}
+	if err != nil && !t.isUnsaved {
+		t.config.Logger.Warn("cannot store the unconfirmed evictions", "error", err)
+	}
+	t.isUnsaved = err != nil
+}
+
+func (t *Tracker) listOtherKeepers() (keepers enrollments.List) {
+	for _, m := range t.config.Node.Members() {
+		if m.Keeper && m.Name != t.config.Node.Name() && m.Status != secgossip.StatusEvicted {
+			keepers = append(keepers, EnrollmentOf(m))
+		}
+	}
+	return keepers
+}
+
+func (t *Tracker) filterUsable(all enrollments.List) enrollments.List {
+	return all.Usable(t.config.Trust, time.Now())
+}
+
+// Problems returns a warning for the keepers that have not confirmed an eviction, and for doubtful identities.
+func (t *Tracker) Problems() (all []problem.Problem) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var names, keepers []string
+	for _, c := range t.cases {
+		for _, keeper := range t.filterUsable(c.Keepers) {
+			if !c.isPending && !slices.Contains(c.Confirmed, string(keeper.Name)) {
+				names, keepers = append(names, string(c.Name)), append(keepers, string(keeper.Name))
+			}
+		}
+		if doubtful := t.filterUsable(c.Doubtful); len(doubtful) > 0 && time.Now().Before(c.NamedUntil) {
+			all = append(all, problem.LateGuests.New(c.Name, JoinNames(doubtful.Names())))
+		}
+	}
+	if len(keepers) > 0 {
+		all = append(all, problem.EvictionUnconfirmed.New(JoinNames(keepers), JoinNames(names)))
+	}
+	return all
+}
+
+// JoinNames returns the sorted names for a warning, each name once.
+func JoinNames(names []string) string {
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+}

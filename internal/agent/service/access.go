@@ -1,0 +1,75 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/agent/link"
+)
+
+// ListEnrollments lists the hosts and clients that any keeper has issued, unless they have ended.
+func (s *service) ListEnrollments(
+	ctx context.Context, _ *secgossipv1.ListEnrollmentsRequest,
+) (*secgossipv1.ListEnrollmentsResponse, error) {
+	all, silent, err := s.SyncEnrollments(ctx)
+	if err != nil {
+		return nil, newRefusal(connect.CodeFailedPrecondition, err)
+	}
+	answer, now := &secgossipv1.ListEnrollmentsResponse{Silent: silent}, time.Now()
+	for _, enrollment := range all {
+		if enrollment.HasEnded(now) {
+			continue
+		}
+		m := enrollmentMessage(enrollment)
+		m.Revoked, m.Certificate = !enrollment.IsUsable(s.Trust, now), &secgossipv1.Certificate{
+			Signed: timestamppb.New(enrollment.IssuedBefore().Add(-time.Second)),
+			Until:  timestamppb.New(time.Unix(enrollment.End, 0)),
+		}
+		answer.Enrollments = append(answer.Enrollments, m)
+	}
+	return answer, nil
+}
+
+// maxAuditRecords and maxAuditText limit the records of one answer and the bytes of their texts, so that the answer
+// stays below the 4 MiB that a client accepts.
+const maxAuditRecords, maxAuditText = 2000, 400
+
+// ListAuditRecords returns the latest records of this agent's audit log that match the request.
+func (s *service) ListAuditRecords(
+	ctx context.Context, req *secgossipv1.ListAuditRecordsRequest,
+) (*secgossipv1.ListAuditRecordsResponse, error) {
+	_, _ = s.SyncAuditLog(ctx, nil) // the search also finds records that a full disk has refused
+	records, isCut, err := s.AuditLog.Search(audit.Filter{
+		Since: req.GetSince().AsTime(), By: req.GetBy(), Name: req.GetName(), Action: req.GetWhat(),
+		IsRefused: req.GetRefused(),
+	}, int(min(cmp.Or(req.GetLimit(), maxAuditRecords), maxAuditRecords)))
+	shorten := func(text string) string { return link.TruncateText(text, maxAuditText) }
+	answer := &secgossipv1.ListAuditRecordsResponse{Node: s.Node.Name(), Cut: isCut}
+	if err != nil {
+		answer.Damage = shorten(err.Error())
+	}
+	for _, r := range records {
+		answer.Records = append(answer.Records, &secgossipv1.AuditRecord{
+			Number: r.Number, Time: timestamppb.New(r.Time), What: shorten(r.Action), By: r.Actor, Token: r.Token,
+			Name: shorten(r.Name), Result: shorten(r.Result), Detail: shorten(r.Detail), Count: uint32(r.Count),
+		})
+	}
+	return answer, nil
+}
+
+// SyncAuditLog returns when the records of all earlier calls and of `pki issue` are on disk.
+func (s *service) SyncAuditLog(
+	ctx context.Context, _ *secgossipv1.SyncAuditLogRequest,
+) (*secgossipv1.SyncAuditLogResponse, error) {
+	_, _ = s.ImportIssued(ctx) // fails unless this host is a keeper
+	if err := s.AuditLog.Flush(); err != nil {
+		return nil, connect.NewError(connect.CodeInternal, err.Error())
+	}
+	return new(secgossipv1.SyncAuditLogResponse), nil
+}
