@@ -12,6 +12,7 @@ type handlerCounters struct {
 	runs           atomic.Uint64
 	failures       atomic.Uint64
 	recentFailures failures
+	lastRefusal    atomic.Pointer[Result] // by checkSigner
 	values         reconcile.Tracker
 	active         activeRunList
 }

@@ -1,7 +1,10 @@
 package handler
 
-// checkClient returns the result of Config.Permit. It returns nil for an event that has no client.
+// checkClient returns the result of checkSigner, and then of Config.Permit if the event has a client.
 func (w *worker) checkClient(e Event) error {
+	if err := w.checkSigner(e); err != nil {
+		return err
+	}
 	if w.config.Permit == nil || !e.Kind.carriesNameAndPayload() {
 		return nil
 	}

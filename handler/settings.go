@@ -152,6 +152,10 @@ type Settings struct {
 	// output of a failed action. See Runner.LatestRuns.
 	ShowOutput bool
 
+	// Signers is the path of a file with one OpenSSH public key on each line. If it is set, the handler runs only if
+	// Event.ClientKey is listed. For a value, it receives Event.Request instead. An unusable file allows no run.
+	Signers string `json:",omitempty"`
+
 	Sandbox Sandbox
 }
 
@@ -179,6 +183,7 @@ func (s Settings) mergeHandlerSettings(own Settings) Settings {
 		Idempotent:  own.Idempotent || s.Idempotent,
 		Cancel:      own.Cancel || s.Cancel,
 		ShowOutput:  own.ShowOutput || s.ShowOutput,
+		Signers:     cmp.Or(own.Signers, s.Signers),
 		Sandbox:     cmp.Or(own.Sandbox, s.Sandbox),
 	}
 }

@@ -36,6 +36,7 @@ type ValueProgress struct {
 
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known
+	Refusal string    // why a handler with Settings.Signers does not run; usually empty
 
 	// OtherRun describes an active run that delays this value. If the value is completed, it describes an
 	// active run for an event with a different text. It is usually empty.
@@ -60,6 +61,8 @@ type valueSchedule struct {
 	currentEvents atomic.Pointer[[]Event]
 	wake          chan struct{} // signals that a run may be due
 
+	refused map[refusedValue]bool // recorded refusals; only scheduleValues uses it
+
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
 
@@ -79,6 +82,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, w := range r.matchingLocked(value) {
+		value, refusal := w.admitValue(value)
 		active := w.active.listRuns() // read before the progress, so that no ending run is missed
 		p, wanted := w.values.Progress(value.Name), w.identifyValue(value)
 		sum.Handlers++
@@ -97,6 +101,10 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 		if isCompleted {
 			sum.Completed++
 			sum.OtherRun = cmp.Or(sum.OtherRun, w.describeLaterRun(value))
+		} else if refusal == errRequestAwaited {
+			sum.OtherRun = refusal.Error()
+		} else if refusal != nil {
+			sum.Refusal = errors.Unwrap(refusal).Error()
 		} else if p.IsOvertaken(wanted, time.Now()) {
 			sum.LaterText = p.LaterEvent.Text
 		} else if problem := w.currentProblem(); problem != "" && len(active) == 0 {
@@ -180,14 +188,26 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	if r.values.isUnsaved.Load() {
 		pauses = append(pauses, saveRetryInterval)
 	}
-	for _, e := range r.values.listCurrentValues() {
-		e.sequence = r.lastSequence.Add(1)
-		for _, w := range r.matchingLocked(e) {
+	recorded := r.values.refused
+	r.values.refused = make(map[refusedValue]bool)
+	for _, value := range r.values.listCurrentValues() {
+		sequence := r.lastSequence.Add(1)
+		for _, w := range r.matchingLocked(value) {
+			e, refusal := w.admitValue(value)
+			if refusal != nil {
+				key := refusedValue{w.handlerCounters, e.EventID, refusal.Error()}
+				if !recorded[key] && !w.values.Progress(e.Name).HasCompleted(w.identifyValue(e)) {
+					w.recordRefusal(r, e, refusal)
+				}
+				r.values.refused[key], pauses = true, append(pauses, signersRetryInterval)
+				continue
+			}
+			e.sequence = sequence
 			if w.values.CompleteByEvent(w.identifyValue(e), e.Payload, time.Now()) {
 				r.values.requestSave()
 			}
 			if isDue, next := w.values.ClaimRun(w.identifyValue(e), time.Now()); isDue {
-				w.queueEvent(e)
+				w.queueEvent(r, e)
 			} else if !next.IsZero() {
 				pauses = append(pauses, time.Until(next))
 			}

@@ -96,12 +96,36 @@ func (v *Verifier) VerifyValue(raw []byte, now time.Time) (*ValueChange, error) 
 	if err != nil {
 		return nil, err
 	}
+	return body.newChange(raw, token), nil
+}
+
+// VerifyValueSignature verifies only that the key in the token of a request has signed that request. It checks neither
+// the token nor any expiry, so the caller needs another reason to trust that key. A client signs any number that its
+// agent names, so the result's Number is at most 4 minutes after the signed time.
+func VerifyValueSignature(cluster pki.ClusterID, raw []byte) (*ValueChange, error) {
+	var body valueBody
+	m, err := valueKind.parseRequest(raw, &body)
+	if err != nil {
+		return nil, err
+	}
+	token, err := InspectToken(body.Token)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.Verify(token.Key, cose.Context(valueLabel, cluster)); err != nil {
+		return nil, err
+	}
+	change := body.newChange(raw, token)
+	change.Number = min(change.Number, body.IssuedAt+2*MaxLamportAhead)
+	return change, nil
+}
+
+func (b *valueBody) newChange(raw []byte, token *Token) *ValueChange {
 	// The id is a hash, so that a client cannot sign two texts with one id.
 	digest := sha256.Sum256(raw)
 	return &ValueChange{
-		ID: [16]byte(digest[:]), Name: body.Name, Text: body.Payload,
-		Number: max(body.LTime, body.ReplacedNumber+1), Token: token,
-	}, nil
+		ID: [16]byte(digest[:]), Name: b.Name, Text: b.Payload, Number: max(b.LTime, b.ReplacedNumber+1), Token: token,
+	}
 }
 
 // RequireValueRead returns a *GrantError unless the token may read the value of a name. This needs the grant to set

@@ -29,6 +29,7 @@ func (n *Node) loadState() (err error) {
 		func() error { return n.events.Open(n.journal) },
 		func() error { return n.revocations.Load(state, c.now()) },
 		n.valueStore.Load,
+		n.values.LoadOriginals,
 		func() error { return n.localRecord.Open(n.transport.Port()) },
 	} {
 		if err := step(); err != nil {
@@ -94,6 +95,7 @@ func (n *Node) saveFiles(ctx context.Context) {
 		epochs.RevocationsFile: n.revocations.RetrySave,
 		persist.KeyringFile:    n.retryKeyring,
 		values.File:            n.valueStore.Save,
+		values.OriginalsFile:   func() { n.values.SaveOriginals() },
 		persist.JournalFile:    func() { n.files.WriteFailures.RecordResult(persist.JournalFile, n.journal.Probe()) },
 		events.SummaryFile:     n.events.SaveSoon,
 		events.LogFiles:        n.events.ProbeLog,

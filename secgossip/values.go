@@ -141,10 +141,10 @@ func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcau
 	change := &rpcauth.ValueChange{Name: req.Name, Text: req.Text, Token: client}
 	rand.Read(change.ID[:])
 	change.Number = rpcauth.LamportTime(n.clock.Cluster(), n.EventTime())
-	result, err := n.values.Accept(ctx, change)
+	result, err := n.values.Accept(ctx, change, nil)
 	if err == nil && !result.IsAccepted {
 		change.Number = result.CurrentValue.Number + 1
-		result, err = n.values.Accept(ctx, change)
+		result, err = n.values.Accept(ctx, change, nil)
 	}
 	return n.exportValueResult(result), err
 }
@@ -160,6 +160,11 @@ func (n *Node) exportValueResult(r values.Result) ValueResult {
 // SignedValues returns the values for another process, which calls VerifyValue. Each signed value is followed by the
 // credential of its keeper.
 func (n *Node) SignedValues() [][]byte { return values.EncodeItems(n.listNonEmptyValues()...) }
+
+// ValueRequest returns the request that the client of a value has signed, for rpcauth.VerifyValueSignature. If the node
+// lacks it, the result is nil, and Config.OnValues follows each attempt to fetch it. isLost is true if no live keeper has
+// the request.
+func (n *Node) ValueRequest(id [16]byte) (request []byte, isLost bool) { return n.values.Original(id) }
 
 // VerifyValue verifies one value of Node.SignedValues with the credential that follows it. If the value is well-formed
 // and does not verify, the result contains only its name and id.

@@ -23,8 +23,9 @@ func newPKICmd(e *env) *cobra.Command {
 		newIssueNodeCmd(e), newIssueClientCmd(e))
 	repairs := hideCommands(newNarrowCmd(e), newRenewCmd(e))
 	return newGroupCmd("pki", "Manage certificates, tokens and the root key", "  secgossip pki list",
-		append([]*cobra.Command{newPKIListCmd(e), newInspectCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e)},
-			repairs...)...)
+		append([]*cobra.Command{
+			newPKIListCmd(e), newInspectCmd(e), newSignerCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e),
+		}, repairs...)...)
 }
 
 func requireOutFlag(out string) error {

@@ -112,8 +112,9 @@ var (
 	ValueNotRun = declare(Declaration{
 		Code: "value-not-run", Severity: Warning, Kind: Handlers,
 		Text:  "value {1} is not completed: {2}",
-		Cause: "a host runs a value only while its client and its keeper are valid",
-		Fix:   Do("nothing is to do on this host: if the value is still right, let any client set it again"),
+		Cause: "a host runs a value only while its client and its keeper are valid, and its signers allow it",
+		Fix: Do("nothing is to do on this host: if the value is still right, let any client set it again. " +
+			"A handler with signers needs a listed client"),
 	})
 	ValueOvertaken = ValueNotRun.withWording(Declaration{
 		Text:  "value {1} is not completed: a later event has replaced it on this host",

@@ -5,6 +5,7 @@ package sandbox
 import (
 	"context"
 	"math"
+	"os"
 )
 
 // Main does nothing, because this platform has no shim.
@@ -50,3 +51,6 @@ func (*Confinement) Watch(context.Context) {}
 
 // Sweep does nothing.
 func (*Confinement) Sweep() {}
+
+// OpenTrusted returns ErrUnsupported.
+func OpenTrusted(string, int) (*os.File, error) { return nil, ErrUnsupported }

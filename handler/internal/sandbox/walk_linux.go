@@ -133,3 +133,17 @@ func (p pathHandle) reopenFile(flags int) (*os.File, error) {
 
 // fdPath returns the /proc path of a descriptor of this process.
 func fdPath(fd int) string { return fmt.Sprintf("/proc/self/fd/%d", fd) }
+
+// OpenTrusted opens a regular file for reading. It returns an error if other users than root and agentUID can change
+// the file or its absolute path.
+func OpenTrusted(path string, agentUID int) (*os.File, error) {
+	found, err := openTrustedPath(path, agentUID)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(found.fd)
+	if found.stat.Mode&unix.S_IFMT != unix.S_IFREG {
+		return nil, fmt.Errorf("%q is not a regular file", path)
+	}
+	return found.reopenFile(unix.O_RDONLY)
+}

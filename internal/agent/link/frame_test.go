@@ -191,7 +191,8 @@ func TestLargestMessagesFitTheirFrames(t *testing.T) {
 	for _, m := range []any{
 		&SignedEvent{Raw: make([]byte, maxSignedMessageSize), Origin: name, Payload: make([]byte, maxPayload)},
 		&Members{Event: name, Members: slices.Repeat([]Member{member}, MaxMembers)},
-		&Values{Items: slices.Repeat([][]byte{make([]byte, maxValueItem)}, 2*maxValues)},
+		&Values{Items: slices.Repeat([][]byte{make([]byte, maxValueItem)}, 2*maxValues),
+			Requests: slices.Repeat([][]byte{make([]byte, maxSignedMessageSize)}, MaxValueRequests)},
 		&EnrollmentList{All: make([]byte, maxPayload)},
 	} {
 		raw, err := encodeFrame(messageTypeName(m), callOf(m), m, Runner.maxFrame())

@@ -31,6 +31,8 @@ const (
 	MaxHandlers = 1024
 	// MaxRuns is the maximum number of listed runs. It equals the history length of package handler.
 	MaxRuns = 64
+	// MaxValueRequests is the maximum length of Values.Requests. Keepers accept half as many values.
+	MaxValueRequests = 128
 	// MaxProviders is the maximum number of providers, the programs that print addresses of nodes.
 	MaxProviders = 16
 	// MaxAcceptedIdentitiesSize is the maximum size of AcceptedIdentities.All, in bytes. It fits a thousand identities.

@@ -65,6 +65,7 @@ type Handler struct {
 	LastDropped int64 // time of the latest dropped event, in Unix microseconds, or 0
 	Failures    []Failure
 	Problem     *Error // why the handler is degraded, or nil
+	Warnings    []*Error
 }
 
 // Failure is an event for which the latest run of a handler failed or may not have done all of its work.

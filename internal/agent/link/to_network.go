@@ -76,7 +76,12 @@ type Outcome struct {
 type EventFilter struct {
 	All   bool
 	Names []string // ignored if All is set
+
+	NeedsRequests bool // a handler for values has signers
 }
+
+// RefusedRun reports a request that a handler with signers has refused.
+type RefusedRun struct{ Name, EventID, Client, Token, Reason string }
 
 // Invitations lists the valid invitations. It replaces the previous list.
 type Invitations struct{ All []Invitation }

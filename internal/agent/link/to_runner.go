@@ -141,8 +141,13 @@ func (i *AcceptedIdentities) isValid() bool { return len(i.All) <= MaxAcceptedId
 type Values struct {
 	Items     [][]byte // each signed value, followed by the credential of its keeper
 	IsCurrent bool     // the node has compared its values with other members since startup
+
+	// Handlers with signers need the requests that clients have signed.
+	Requests     [][]byte
+	LostRequests [][16]byte // ids of the values whose request no live keeper has
 }
 
 func (v *Values) isValid() bool {
-	return len(v.Items)%2 == 0 && len(v.Items) <= 2*maxValues && areTextsWithinSize(maxValueItem, v.Items...)
+	return len(v.Items)%2 == 0 && len(v.Items) <= 2*maxValues && areTextsWithinSize(maxValueItem, v.Items...) &&
+		len(v.Requests) <= MaxValueRequests && areTextsWithinSize(maxSignedMessageSize, v.Requests...)
 }

@@ -71,6 +71,7 @@ func (p *process) openAudit() {
 	})
 	noted(err)
 	p.audits.log = log
+	p.runner.audits.Store(p.audits)
 	p.audits.addRecord(audit.Record{Action: "start", Actor: string(p.identity.Identity.Name)})
 	p.goroutines.Go(func() { log.Run(p.ctx) })
 }
@@ -121,6 +122,20 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 // auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the
 // size of the batch and id belongs to the first event.
 func (a *auditor) auditEventOrQuery(action string, client caller, name string, id [16]byte, count int, origin string) {
+	record := audit.Record{
+		Action: action, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:]),
+	}
+	if count > 1 {
+		record.Count = count
+		record.Detail += fmt.Sprintf(" and %d more", count-1)
+	}
+	record.Detail += " through " + origin
+	a.addLimitedRecord(record, count)
+}
+
+// addLimitedRecord adds a record, unless its client exceeds maxRecordsPerClient. It then adds count to the summary.
+func (a *auditor) addLimitedRecord(record audit.Record, count int) {
+	client := caller{record.Actor, record.Token}
 	a.mu.Lock()
 	if len(a.counts) == 0 {
 		time.AfterFunc(time.Second, a.flushCounts)
@@ -134,18 +149,9 @@ func (a *auditor) auditEventOrQuery(action string, client caller, name string, i
 	}
 	a.counts[client] = counts
 	a.mu.Unlock()
-	if full {
-		return
+	if !full {
+		a.addRecord(record)
 	}
-	record := audit.Record{
-		Action: action, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:]),
-	}
-	if count > 1 {
-		record.Count = count
-		record.Detail += fmt.Sprintf(" and %d more", count-1)
-	}
-	record.Detail += " through " + origin
-	a.addRecord(record)
 }
 
 // flushCounts resets the per-second counts. It writes one summary record for each client

@@ -104,11 +104,14 @@ const dropWarningPeriod = time.Hour
 func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 	shown := h.Record
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
-	if h.Problem != nil {
-		p := problem.DeclarationOf(h.Problem.Code).New(name, h.Problem.Text)
-		problem.SetFix(&p, h.Problem.Fix)
-		all = append(all, p)
-	} else { // failed runs add no information for a degraded handler
+	for _, found := range append([]*link.Error{h.Problem}, h.Warnings...) {
+		if found != nil {
+			p := problem.DeclarationOf(found.Code).New(name, found.Text)
+			problem.SetFix(&p, found.Fix)
+			all = append(all, p)
+		}
+	}
+	if h.Problem == nil { // failed runs add no information for a degraded handler
 		all = append(all, failedRunProblems(name, shown.GetFilters(), h.Failures)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {

@@ -49,7 +49,6 @@ type process struct {
 	enrollServer  enrollServer
 	tags          *tags
 	renewNow      chan struct{} // wakes the renewer of this node's certificate
-	valuesChanged chan struct{} // wakes forwardValues
 	identityStore storedIdentity
 
 	dispatcher  callDispatcher // routes RPC calls to the service

@@ -9,8 +9,10 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
@@ -38,7 +40,9 @@ type runnerClient struct {
 	// nextFileCheck is the time after which recentStatus lets the runner read its files again.
 	nextFileCheck atomic.Pointer[time.Time]
 
-	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
+	valuesChanged   chan struct{}           // wakes forwardValues
+	audits          atomic.Pointer[auditor] // nil until the audit log is open
+	isGroupAdmitted atomic.Bool             // the runner has given local-group access to the socket
 
 	outcomes       outcome.Book // handler results of the latest events
 	latestEvents   latestEvents
@@ -59,6 +63,7 @@ func newRunnerClient(l *link.Link) *runnerClient {
 	r.invitations.Store(new(link.Invitations))
 	r.filter.Store(&link.EventFilter{All: true})
 	r.lastStatus.Store(new(link.Report))
+	r.valuesChanged = make(chan struct{}, 1)
 	return r
 }
 
@@ -70,7 +75,20 @@ func (r *runnerClient) linkFunctions() []link.Function {
 			r.answers.Load().ReportDelay(m.QueryID, m.IsBusy)
 			return nil
 		}),
-		link.OnMessage(func(m *link.EventFilter) error { r.filter.Store(m); return nil }),
+		link.OnMessage(func(m *link.EventFilter) error {
+			if r.filter.Store(m); m.NeedsRequests {
+				pace.WakeLoop(r.valuesChanged)
+			}
+			return nil
+		}),
+		link.OnMessage(func(m *link.RefusedRun) error {
+			if audits := r.audits.Load(); audits != nil {
+				audits.addLimitedRecord(audit.Record{
+					Action: "run", Actor: m.Client, Token: m.Token, Name: m.Name, Result: m.Reason, Detail: m.EventID,
+				}, 0)
+			}
+			return nil
+		}),
 		link.OnMessage(func(m *link.Invitations) error { r.invitations.Store(m); return nil }),
 		link.OnMessage(func(*link.LocalGroupAdmitted) error { r.isGroupAdmitted.Store(true); return nil }),
 		link.OnMessage(r.applyProgress),

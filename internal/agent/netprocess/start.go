@@ -60,7 +60,6 @@ func startProcess(
 		tags:           &tags{runner: runner, settings: settings.Tags},
 		renewNow:       make(chan struct{}, 1),
 		logs:           logs.NewHub(),
-		valuesChanged:  make(chan struct{}, 1),
 		leaveRequested: make(chan struct{}),
 		leaveDone:      make(chan struct{}),
 	}

@@ -28,7 +28,7 @@ func (p *process) auditValueChanges(changed []secgossip.Value) {
 		}
 		p.audits.addRecord(record)
 	}
-	pace.WakeLoop(p.valuesChanged)
+	pace.WakeLoop(p.runner.valuesChanged)
 }
 
 // forwardValues sends the values to the runner after each change, until the agent stops.
@@ -37,6 +37,7 @@ func (p *process) forwardValues() {
 		// Read IsCurrent before the values, so that outdated values are never marked as current.
 		values := &link.Values{IsCurrent: p.node.HasCurrentValues()}
 		if values.Items = p.node.SignedValues(); hadValues || len(values.Items) > 0 {
+			p.addValueRequests(values)
 			err := p.runner.sendTrust() // the runner needs it to verify the values
 			if err == nil {
 				err = p.runner.link.Send(values)
@@ -52,7 +53,21 @@ func (p *process) forwardValues() {
 		select {
 		case <-p.ctx.Done():
 			return
-		case <-p.valuesChanged:
+		case <-p.runner.valuesChanged:
+		}
+	}
+}
+
+// addValueRequests adds the requests that clients have signed, if a handler needs them.
+func (p *process) addValueRequests(m *link.Values) {
+	if !p.runner.filter.Load().NeedsRequests {
+		return
+	}
+	for _, v := range p.node.Values() {
+		if request, isLost := p.node.ValueRequest(v.ID); isLost || len(m.Requests) == link.MaxValueRequests {
+			m.LostRequests = append(m.LostRequests, v.ID)
+		} else if request != nil {
+			m.Requests = append(m.Requests, request)
 		}
 	}
 }

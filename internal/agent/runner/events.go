@@ -68,6 +68,8 @@ func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 			case only.Matches(handler.Event{Kind: handler.KindUser}), // the filter matches every name
 				filter.Kind == handler.KindUser && strings.ContainsAny(filter.Name, "*?"):
 				m.All = true
+			case filter.Kind == handler.KindValue && spec.Settings.Signers != "":
+				m.NeedsRequests = true
 			case filter.Kind == handler.KindUser && len(filter.Name) <= link.MaxName &&
 				!slices.Contains(m.Names, filter.Name):
 				m.Names = append(m.Names, filter.Name)

@@ -117,6 +117,7 @@ func New(home homedir.Home, settings settings.Settings, user Account, log io.Wri
 		Permit:        r.verifier.checkClient,
 		OnDispatch:    r.progress.noteDispatched,
 		OnDrop:        r.progress.noteHandlerDropped,
+		OnRefusal:     r.reportRefusal,
 		OnCutShort:    r.progress.noteCutShort,
 		OnBegun:       r.progress.noteBegun,
 		OnAnswer:      r.sendQueryAnswer,

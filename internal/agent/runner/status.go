@@ -67,6 +67,9 @@ func encodeHandlerStatus(s handler.Stats) link.Handler {
 	shown.Filters = link.TruncateNames(shown.Filters[:min(len(shown.Filters), link.MaxName)])
 	m := link.Handler{Record: shown, Spec: link.TruncateText(s.Spec.String(), link.MaxText)}
 	m.Problem = link.NewError(s.Problem)
+	for _, warning := range s.Warnings {
+		m.Warnings = append(m.Warnings, link.NewError(warning))
+	}
 	for _, failure := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
 		m.Failures = append(m.Failures, link.Failure{
 			Event: link.TruncateText(failure.Event, link.MaxName), Time: failure.At.UnixMicro(),

@@ -49,6 +49,7 @@ func (r *Runner) applyValues() {
 			ClientKey: v.ClientKey, Issuer: v.Issuer, TokenBegin: v.TokenBegin,
 			SelfName: string(r.publicIdentity.Name), SelfTags: r.tags,
 		}}
+		value.event = attachRequest(value.event, &r.values.message, r.publicIdentity.Trust.Cluster())
 		switch {
 		case err != nil:
 			value.refusal = fmt.Sprintf("the value does not verify: %v", err)
@@ -97,6 +98,8 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 			shown.State, shown.Reason = verdict.WordNotRun, v.refusal
 		case !r.values.message.IsCurrent:
 			shown.State = verdict.WordStarting
+		case p.Refusal != "":
+			shown.State, shown.Reason = verdict.WordNotRun, p.Refusal
 		case p.Failure != "":
 			shown.State, shown.Reason, shown.NextRun = verdict.WordFailed, p.Failure, timestamp(p.NextRun)
 		default:

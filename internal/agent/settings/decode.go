@@ -171,7 +171,7 @@ func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (val
 		case !isNull(p.value):
 			value.items = d.decodeItems(p, keys[i].kind)
 			values = append(values, value)
-		case value.key == "on": // CheckFilters reports this; other null values are like missing keys
+		case value.key == "on", value.key == "signers": // these cause a report; other null values are like missing keys
 			values = append(values, value)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ func handlerKeys(spec *handler.Spec, actions *[]string) []key {
 		{name: "readable", field: listField(&own.Readable, scalar.SplitPaths, parsePath)},
 		{name: "network", field: booleanField(&own.Network)},
 		{name: "client", field: singleField(&own.Client, parsePath, "")},
+		{name: "signers", field: singleField(&own.Signers, parsePath, "")},
 		{name: "actions", field: listField(actions, scalar.SplitWords, acceptAnyText)},
 		{name: "timeout", field: singleField(&own.Timeout, parseTimeout, "")},
 		{name: "concurrency", field: singleField(&own.Concurrency, parseCount, "")},
@@ -85,6 +87,9 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 	if spec.Program == "" {
 		note(v.locationOf("run"), errors.New("run: names no program"))
 	}
+	if slices.ContainsFunc(v, func(value Value) bool { return value.key == "signers" }) {
+		note(v.locationOf("signers"), checkSigners(spec))
+	}
 	for _, name := range actions {
 		line, ok := s.actions[name]
 		if !ok {
@@ -100,6 +105,19 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 		note(v.locationOf(problem.SettingOf(err)), err)
 	}
 	return spec
+}
+
+// checkSigners returns an error if the setting signers cannot protect a handler.
+func checkSigners(spec handler.Spec) error {
+	if !filepath.IsAbs(spec.Settings.Signers) { // an empty variable in a template must not remove the protection
+		return fmt.Errorf("signers: %q: want the absolute path of a file", spec.Settings.Signers)
+	}
+	for _, f := range spec.Filters {
+		if f.Kind != handler.KindUser && f.Kind != handler.KindQuery && f.Kind != handler.KindValue {
+			return fmt.Errorf("signers: the filter %q has events that no client signs; use only user, query and set", f)
+		}
+	}
+	return nil
 }
 
 // parseEventHandler parses [FILTER=]PROGRAM.

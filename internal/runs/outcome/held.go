@@ -17,7 +17,7 @@ func IsHeldQuery(name string, timeout time.Duration) bool {
 }
 
 // AnswerHeld is like Answer, for a held query. It appends an entry that reports whether the runs of the first event
-// have notes. Earlier clients would reject that entry, but they send no held query.
+// have notes or were refused. Earlier clients would reject that entry, but they send no held query.
 func (b *Book) AnswerHeld(question []byte) ([]byte, error) {
 	all, err := b.listEntries(question)
 	if err != nil {
@@ -26,6 +26,9 @@ func (b *Book) AnswerHeld(question []byte) ([]byte, error) {
 	var notes answerEntry
 	if b.Lookup(ID(question)).HasNotes {
 		notes[0] = 1
+	}
+	if b.Lookup(ID(question)).IsUnlisted {
+		notes[1] = 1
 	}
 	return cose.Marshal(append(all, notes))
 }
@@ -37,14 +40,14 @@ func DecodeWaitAnswer(answer []byte) (Outcome, error) {
 	if err := cose.Unmarshal(answer, &all); err != nil {
 		return Outcome{}, err
 	}
-	hasNotes := true
+	hasNotes, isUnlisted := true, false
 	if len(all) == 3 {
-		all, hasNotes = all[:2], all[2][0] > 0
+		all, hasNotes, isUnlisted = all[:2], all[2][0] > 0, all[2][1] > 0
 	}
 	outcomes, err := decodeEntries(all, 1)
 	if err != nil {
 		return Outcome{}, err
 	}
-	outcomes[0].HasNotes = hasNotes
+	outcomes[0].HasNotes, outcomes[0].IsUnlisted = hasNotes, isUnlisted
 	return outcomes[0], nil
 }

@@ -32,6 +32,9 @@ type Outcome struct {
 	// HasNotes is true if a successful run has notes. The field is not stored, because a restart discards the notes.
 	HasNotes bool
 
+	// IsUnlisted is true if a handler has dropped the event because of its signers. The field is not stored.
+	IsUnlisted bool
+
 	// HasBegun is true if all waiting handlers had begun before a restart. No answer contains it.
 	HasBegun bool
 }

@@ -21,6 +21,8 @@ func OfEvent(o outcome.Outcome) Host {
 		return OfState(Interrupted)
 	case o.MissedCount > 0:
 		return OfState(Expired)
+	case o.DroppedCount > 0 && o.IsUnlisted:
+		return OfState(Unlisted)
 	case o.DroppedCount > 0:
 		return OfState(Skipped)
 	case o.RemovedCount > 0:

@@ -15,6 +15,7 @@ const (
 	Failing     // a handler for the event has failed or will never run, and another handler has not ended
 	Retrying    // a run for the value has failed, and the next run is active
 	Skipped     // the queue was full, the client was evicted, or a later event or value has replaced the event
+	Unlisted    // the signers of a handler do not include the client
 	Removed     // a reload has removed a handler before its run
 	Refused     // the host refuses the value, as after the eviction of its client
 	Overtaken   // the host skips the value, because it has completed a later event with another text
@@ -75,6 +76,10 @@ var table = [stateCount]row{
 	Skipped: {
 		word: WordNotRun, label: WordFailed, reason: "dropped before its handler ran",
 		complaints: complaints{Event: eventNotRun, Outcome: eventSkipped},
+	},
+	Unlisted: {
+		word: WordNotRun, label: WordNotRun, reason: "the client is not among the handler's signers",
+		complaints: complaints{Event: clientUnlisted, Outcome: clientUnlisted},
 	},
 	Removed: {
 		word: WordNotRun, label: WordFailed, reason: "its handler was removed before it ran",
@@ -138,8 +143,11 @@ var (
 		"fire the event again if it still matters: too many events waited there, a reload has removed the handlers, "+
 			"or a later event or value has replaced it")
 	eventSkipped = complain(Failure, "handlers did not run on {hosts}: too many events waited for them, "+
-		"its client was evicted, or a later event or value replaced it",
+		"its client was evicted or is no signer, or a later event or value replaced it",
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
+	clientUnlisted = complain(Failure, "a handler on {hosts} does not have this client among its signers",
+		"use a listed client, or let root add the line of {} to the handler's file of signers",
+		problem.Here("secgossip pki signer"))
 	handlerRemoved = complain(Failure, "handlers did not run on {hosts}: a reload has removed them",
 		"fire the event again if other handlers have replaced them")
 	eventRunning = complain(Incomplete, "handlers are not done on {hosts}",

@@ -15,13 +15,14 @@ import (
 
 // handlers holds the runs of the programs of one host.
 type handlers struct {
-	runs           map[runKey][]*run
-	started        []*run            // oldest first
-	memberEvents   map[string]string // the latest event about each member in this run of the agent
-	isDeployBroken bool
-	releaseFilter  string // empty if the host has no handler for releases
-	lacksAudit     bool   // only one program handles the event work
-	rng            *step
+	runs            map[runKey][]*run
+	started         []*run            // oldest first
+	memberEvents    map[string]string // the latest event about each member in this run of the agent
+	isDeployBroken  bool
+	protectedInputs []string
+	releaseFilter   string // empty if the host has no handler for releases
+	lacksAudit      bool   // only one program handles the event work
+	rng             *step
 }
 
 // runKey identifies the runs of one program for one task or release.
@@ -115,6 +116,10 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	if path.Base(p.Path) == watchProgram {
 		h.checkMemberEvent(findVariable(p, "SERF_EVENT"), input)
 		return 0, nil, nil
+	}
+	if path.Base(p.Path) == protectedName {
+		h.checkProtectedRun(findVariable(p, "SERF_USER_EVENT")+findVariable(p, "SERF_QUERY_NAME"), input)
+		return 0, p.Stdin, nil
 	}
 	word, _, _ := strings.Cut(input, " ")
 	number, _ := strconv.Atoi(word)                              // the payload's comparison finds a damaged input

@@ -129,6 +129,8 @@ func (s *step) takeLastRound(lot int) {
 		s.repairRollout()
 	case lot < 9:
 		s.sufferRandomTheft()
+	case lot == 9:
+		s.stealKeeper()
 	default:
 		return
 	}

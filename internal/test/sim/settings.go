@@ -13,6 +13,7 @@ type settings struct {
 	workFilter    string // always includes user:work
 	deployVersion int    // each version is another program
 	hasAnnounce   bool   // a second handler has the filter set:deploy
+	hasSigners    bool   // the program protectedName is a handler
 }
 
 // programsFor returns the programs that handle a value.
@@ -51,6 +52,9 @@ func (h *host) writeSettings() {
 	add("ship", "user:ship", "ship", "")
 	add("ask", "query:ask", "ask", "")
 	add("config", "set:config", "config", "")
+	if s.hasSigners {
+		add(protectedName, "user:protected,query:protected,set:protected", protectedName, ", signers: "+home+"/signers")
+	}
 	if h.releaseFilter != "" {
 		add(releaseName, h.releaseFilter, releaseName, "")
 	}

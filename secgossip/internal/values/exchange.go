@@ -78,6 +78,7 @@ type Exchange struct {
 	lag        lag
 
 	confirmations confirmations
+	originals     originals
 }
 
 // NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
@@ -85,8 +86,9 @@ func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
 		config: config, ctx: ctx,
 		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
-		pushed:   make(chan pushedValue, pushQueueSize),
-		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
+		originals: originals{wake: make(chan struct{}, 1), byID: make(map[valueID][]byte)},
+		pushed:    make(chan pushedValue, pushQueueSize),
+		verifier:  sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
 	config.Transport.HandlePackets(x.receivePushedValue, wire.PacketValue)
@@ -115,6 +117,7 @@ func (x *Exchange) Run(ctx context.Context) {
 	running.Go(func() { x.syncCandidates(ctx) })
 	running.Go(func() { x.syncAtStartup(ctx) })
 	running.Go(func() { x.storePushedValues(ctx) })
+	running.Go(func() { x.fetchOriginals(ctx) })
 	for rounds := 0; ; rounds = max(0, rounds-1) {
 		pause := announceInterval
 		if rounds > 0 {
@@ -267,6 +270,7 @@ func (x *Exchange) reportChanges(changes []change) {
 	x.lag.reset()
 	x.config.Observer.NoteValues(changed)
 	pace.WakeLoop(x.startupCh)
+	pace.WakeLoop(x.originals.wake)
 }
 
 func (x *Exchange) announceSoon() { pace.WakeLoop(x.changeCh) }

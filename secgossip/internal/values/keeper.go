@@ -30,8 +30,9 @@ func (x *Exchange) IsKeeper() bool {
 // Accept signs a verified request on a keeper, unless the stored value has the same or a higher number. It first
 // compares its values with other hosts, because another keeper may have accepted a value, or this keeper may have
 // been restored. It returns when other hosts have the value, so that the value survives the loss of this host.
-func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
-	result, reason := x.accept(ctx, req)
+// original is the signed form of req, or nil.
+func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange, original []byte) (Result, error) {
+	result, reason := x.accept(ctx, req, original)
 	if reason != nil {
 		return Result{}, fmt.Errorf("%w: %w", reason, ErrNotSet)
 	}
@@ -39,7 +40,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 }
 
 // accept is like Accept, but its error is only the reason for the refusal.
-func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
+func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange, original []byte) (Result, error) {
 	if err := x.config.Rotator.AwaitTrustList(ctx, req.Token); err != nil {
 		return Result{}, err
 	}
@@ -55,6 +56,8 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	}
 	now, stored := x.config.Clock.Cluster(), x.config.Store.getLatest(req.Name)
 	if stored != nil && stored.ID == req.ID {
+		x.SaveOriginals(original)
+		x.config.Observer.NoteValues(nil)
 		return Result{CurrentValue: stored, IsAccepted: true}, nil
 	}
 	// The client's clock may be ahead of this clock, and the Lamport time ahead of the client's clock.
@@ -76,7 +79,7 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if err != nil {
 		return Result{}, err
 	}
-	if !isStored {
+	if x.SaveOriginals(original); !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
 	arrivals, stop := x.confirmations.subscribe(len(x.config.Members.Peers()))

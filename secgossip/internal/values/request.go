@@ -55,7 +55,7 @@ func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.Publi
 	}
 	if x.IsKeeper() {
 		// A bad release may have filled this disk. Another keeper can still store the rollback.
-		if result, err := x.Accept(ctx, req); !errors.Is(err, errWrite) || len(x.liveKeepers()) == 0 {
+		if result, err := x.Accept(ctx, req, request); !errors.Is(err, errWrite) || len(x.liveKeepers()) == 0 {
 			return result, err
 		}
 	}
@@ -161,7 +161,7 @@ func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
 	var result Result
 	req, err := x.verifier().VerifyValue(request, x.config.Clock.Cluster())
 	if err == nil {
-		result, err = x.accept(x.ctx, req)
+		result, err = x.accept(x.ctx, req, request)
 	}
 	if err != nil {
 		text := err.Error()

@@ -76,12 +76,15 @@ func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
 	if err := conn.SetDeadline(time.Now().Add(syncTimeout)); err != nil {
 		return err
 	}
-	kind, body, err := wire.ReadFrame(conn, wire.FrameValueIndex, wire.FrameValues, wire.FrameValueRequest)
+	kind, body, err := wire.ReadFrame(conn,
+		wire.FrameValueIndex, wire.FrameValues, wire.FrameValueRequest, wire.FrameValueIDs)
 	switch {
 	case err != nil:
 		return err
 	case kind == wire.FrameValueRequest:
 		return x.serveRequest(conn, body)
+	case kind == wire.FrameValueIDs:
+		return x.serveOriginals(conn, body)
 	case kind == wire.FrameValueIndex:
 		return x.serveMissingValues(conn, body)
 	}

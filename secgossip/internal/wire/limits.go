@@ -234,6 +234,9 @@ const (
 	// ValuesDigestSize is the length of the digest of a host's values, a SHA-256.
 	ValuesDigestSize = 32
 
+	// ValueIDSize is the length of the id of a value.
+	ValueIDSize = 16
+
 	// ValueIndexEntrySize is the length of an entry in FrameValueIndex: the first bytes of the digest of a value.
 	ValueIndexEntrySize = 16
 

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+func newSignerCmd(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "signer",
+		Short:   "Print this client's line for a file of signers",
+		Example: "  secgossip pki signer",
+		RunE: e.withHome(func(_ *cobra.Command, _ []string, home homedir.Home) error {
+			own, err := home.LoadClient(time.Now())
+			if err != nil {
+				return err
+			}
+			defer own.Key.Destroy()
+			key, err := ssh.NewPublicKey(own.Key.Public()) // not from the certificate, which a keeper has written
+			if err != nil {
+				return err
+			}
+			if home.HasIssuer() {
+				e.warn("this client's key is on a keeper, so a file of signers that lists it does not stop a stolen keeper")
+			}
+			line := fmt.Sprintf("%s %s", bytes.TrimSpace(ssh.MarshalAuthorizedKey(key)), own.Name)
+			return e.printResult(map[string]string{"signer": line}, func(w io.Writer) { fmt.Fprintln(w, line) })
+		}),
+	}
+}

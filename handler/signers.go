@@ -1,0 +1,137 @@
+package handler
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// A handler with Settings.Signers is protected. Threat K29: a stolen keeper can certify any key under any name, and
+// can sign any value. So only the key that has signed a request counts, and this host lists the keys.
+//
+// Each check reads the file, as sshd does. A removed key therefore ends even if a reload fails.
+
+// signerRefusal is the reason why a protected handler does not run, with the fix.
+type signerRefusal string
+
+func (s signerRefusal) Error() string { return string(s) }
+
+const errNoRequest signerRefusal = "the handler has signers, and no live keeper has the client's signed request: " +
+	"set it again"
+
+// errRequestAwaited is returned if the request of a value may still arrive.
+var errRequestAwaited = errors.New("waits for the client's signed request from a keeper")
+
+// signersRetryInterval is how often a Runner checks a refused value again, because its key may have been added.
+const signersRetryInterval = 5 * time.Second
+
+func (w *worker) isProtected() bool { return w.spec.Settings.Signers != "" }
+
+// checkSigner returns a signerRefusal if the handler is protected, and no listed key has signed e.
+func (w *worker) checkSigner(e Event) error {
+	if !w.isProtected() {
+		return nil
+	}
+	var refusal signerRefusal
+	switch keys, err := readSigners(w.spec.Settings.Signers); {
+	case err != nil:
+		refusal = "the handler's file of signers is unusable: `secgossip status` shows the fix"
+	case !e.Kind.carriesNameAndPayload():
+		refusal = "the handler has signers, and this event has no client"
+	case e.Kind == KindValue && !e.isRequest: // a keeper has written its ClientKey
+		refusal = errNoRequest
+	case !slices.Contains(keys, e.ClientKey):
+		refusal = signerRefusal(fmt.Sprintf(
+			"the key of client %q is not among the handler's signers: use a listed client", e.Principal))
+	default:
+		return nil
+	}
+	return fmt.Errorf("not run: %w", refusal)
+}
+
+// admitValue returns the value that the handler receives. For a protected handler, that is the client's own request.
+// After an error, the result serves only for reports.
+func (w *worker) admitValue(value Event) (Event, error) {
+	switch {
+	case !w.isProtected():
+	case value.Request != nil:
+		value = *value.Request
+		value.isRequest = true
+	case value.IsRequestAwaited:
+		return value, errRequestAwaited
+	}
+	return value, w.checkSigner(value)
+}
+
+// recordRefusal adds a request that checkSigner has refused to the history and the log. It ignores other errors.
+func (w *worker) recordRefusal(r *Runner, e Event, why error) (isRefusal bool) {
+	if _, ok := errors.AsType[signerRefusal](why); !ok {
+		return false
+	}
+	result := Result{
+		Handler: int(w.number.Load()), Program: w.spec.Program, Event: e, Text: e.payloadPrefix(),
+		ExitCode: -1, Err: why, Begin: time.Now(), counters: w.handlerCounters,
+	}
+	r.history.add(result)
+	w.logRun(result)
+	if e.Kind != KindValue { // ValueProgress reports a value
+		result.Event.Payload = nil
+		w.lastRefusal.Store(&result)
+	}
+	if w.config.OnRefusal != nil {
+		w.config.OnRefusal(e, why)
+	}
+	return true
+}
+
+// refusedValue identifies the refusal of a value, so that it is recorded only once.
+type refusedValue struct {
+	handler    *handlerCounters
+	id, reason string
+}
+
+// listSignerWarnings returns the problems of a protected handler among all handlers.
+func (w *worker) listSignerWarnings(all []*worker) (warnings []error) {
+	if !w.isProtected() {
+		return nil
+	}
+	warn := func(declared *problem.Declaration, cause error) {
+		warnings = append(warnings, declared.Wrap(cause, "{}", declared.Fix))
+	}
+	if _, err := readSigners(w.spec.Settings.Signers); err != nil {
+		warn(problem.SignersUnusable, fmt.Errorf("%q: %s", w.spec.Settings.Signers, formatErrorForLog(err)))
+	} else if last := w.lastRefusal.Load(); last != nil && last.Begin.After(w.lastRun()) &&
+		time.Since(last.Begin) < failureLifetime {
+		warn(problem.SignerRefused, fmt.Errorf("%s at %s was %s",
+			last.Event.formatKindAndName(), last.Begin.UTC().Format(time.RFC3339), formatErrorForLog(last.Err)))
+	}
+	for _, other := range all {
+		if shared := w.findSharedRight(other); shared != "" && !other.isProtected() {
+			warn(problem.SignersBypassed, fmt.Errorf("handler %q has no signers, and %s", other.title, shared))
+			break
+		}
+	}
+	return warnings
+}
+
+// findSharedRight describes how another handler can do the work of w, or returns "".
+func (w *worker) findSharedRight(other *worker) string {
+	commands, signers := slices.Collect(maps.Values(w.spec.Settings.Actions)), sandbox.Resolve(w.spec.Settings.Signers)
+	for _, name := range slices.Sorted(maps.Keys(other.spec.Settings.Actions)) {
+		if slices.Contains(commands, other.spec.Settings.Actions[name]) {
+			return fmt.Sprintf("shares the action %q", name)
+		}
+	}
+	switch {
+	case w.sharesWritablePath(other):
+		return "shares a writable path"
+	case slices.ContainsFunc(other.writablePaths, func(path string) bool { return sandbox.IsPathWithin(signers, path) }):
+		return "has the file of signers in a writable path"
+	}
+	return ""
+}

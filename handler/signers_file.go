@@ -1,0 +1,60 @@
+package handler
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
+)
+
+// maxSignersSize limits a file of signers, in bytes. It fits about 600 keys.
+const maxSignersSize = 64 << 10
+
+// readSigners returns the keys in a file that only root and the agent's user can change.
+func readSigners(path string) ([][ed25519.PublicKeySize]byte, error) {
+	file, err := sandbox.OpenTrusted(path, os.Geteuid())
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	raw, err := io.ReadAll(io.LimitReader(file, maxSignersSize+1))
+	if err != nil {
+		return nil, err
+	}
+	return parseSigners(raw)
+}
+
+// parseSigners parses one OpenSSH public key on each line. It skips blank lines and comments. An error quotes no line,
+// because the file may hold a private key by mistake.
+func parseSigners(raw []byte) (keys [][ed25519.PublicKeySize]byte, _ error) {
+	if len(raw) > maxSignersSize {
+		return nil, fmt.Errorf("the file has more than %d KiB", maxSignersSize>>10)
+	}
+	text, err := textfile.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+			continue
+		}
+		// The prefix excludes options such as from=, which would restrict nothing here.
+		key, _, _, _, err := ssh.ParseAuthorizedKey(line)
+		if err != nil || key.Type() != ssh.KeyAlgoED25519 || string(bytes.Fields(line)[0]) != key.Type() {
+			return nil, fmt.Errorf("line %d is not of the form: ssh-ed25519 KEY COMMENT", i+1)
+		}
+		encoded := key.Marshal() // ends with the key; RFC 8709
+		keys = append(keys, [ed25519.PublicKeySize]byte(encoded[len(encoded)-ed25519.PublicKeySize:]))
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("the file has no key")
+	}
+	return keys, nil
+}
