@@ -172,6 +172,7 @@ var defences = map[string]string{
 	"K26": "TestTrustListEndsAllValues TestPlanOffersNoValueOfAnEvictedClient",
 	"K27": "TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns",
 	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
+	"K29": "TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
