@@ -273,12 +273,25 @@ container: enter ## The demo and the short tests pass in a container; needs root
 manual: ## The commands of the manual work on hosts with systemd; needs root
 	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
+RELEASE_PARTS := platforms wine reproducible secretmemory races container manual installed defences fuzz search
+
+# With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 .PHONY: release-check
-release-check: platforms wine reproducible secretmemory races container manual installed ## Run the slow checks as root, before a release
+release-check: ## Run the slow checks as root, before a release
+	@for part in $(RELEASE_PARTS); do \
+		begin=$$(date +%s); result=passed; machine=complete; \
+		if [ $$part = container ]; then machine=; fi; \
+		if [ $$part = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
+		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2s; then result=FAILED; failed=yes; fi; \
+		summary="$$summary$$part: $$result ($$(($$(date +%s) - begin)) s)\n"; \
+	done; printf '%b' "$$summary"; test -z "$$failed"
+	@echo "release-check passed"
+
+.PHONY: search
+search:
 	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
 	bin/sim/simulator -all
 	bin/sim/simulator -new 1000
-	@echo "release-check passed"
 
 .PHONY: fmt
 fmt: ## All files are formatted

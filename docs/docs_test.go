@@ -177,7 +177,7 @@ func TestCallsNeedTheirGrants(t *testing.T) {
 
 func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 	var got []string
-	for _, cell := range firstColumn(t, "monitoring.md", "## Metrics") {
+	for _, cell := range firstColumn(t, "metrics.md", "## Metrics") {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
@@ -198,7 +198,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
 	var got []string
-	for _, row := range rows(t, "monitoring.md", "## Alerts") {
+	for _, row := range rows(t, "metrics.md", "## Alerts") {
 		got = append(got, row[1])
 	}
 	compare(t, "alerts", got, allMatches(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
@@ -215,7 +215,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 	want = slices.AppendSeq(want, maps.Keys(listener.Counters()))
 	want = slices.AppendSeq(want, maps.Keys(secgossiptest.NewCluster(t, 1).Nodes[0].Figures().Counters))
 	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // a gauge, not a counter
-	compare(t, "counters", firstColumn(t, "monitoring.md", "## Counters"), want)
+	compare(t, "counters", firstColumn(t, "metrics.md", "## Counters"), want)
 }
 
 // The limits in the pages must match the constants in the code.

@@ -1,5 +1,7 @@
 // Package handler runs an operator's programs in a sandbox when cluster events occur.
 //
+// Most programs start at package client, which calls an agent, or at package home, which makes them a member.
+//
 // A handler is a program or command line that starts once for each matching event. Handlers come only from the agent's
 // own settings, never from the network. [Spec] describes how to name a handler, [Event] describes its input and output,
 // and [Settings] describes its sandbox. docs/handlers.md is the guide for authors of handlers.

@@ -1,5 +1,7 @@
 // Package keyring keeps secrets and private keys in locked memory, and stores them in encrypted files.
 //
+// Most programs start at package client, which calls an agent, or at package home, which makes them a member.
+//
 // A [Secret] is 32 random bytes from which keys are derived. A [SigningKey] is an Ed25519 key, and an
 // [AgreementKey] is an X25519 key. All three are handles that print only a fingerprint, also in JSON and
 // logs. Their bytes are in a locked, read-only page with guard pages, which is never swapped or dumped.

@@ -1,5 +1,7 @@
 // Package pki issues and verifies the identities of the nodes and clients in a cluster.
 //
+// Most programs start at package client, which calls an agent, or at package home, which makes them a member.
+//
 // A cluster is defined by its root key, whose hash is the [ClusterID]. An identity is a name, a [Kind] (node
 // or client) and an Ed25519 public key. An [Authority] signs each identity twice: as an X.509 certificate for
 // TLS (about 500 bytes), and as a [Credential] for packets (about 250 bytes). The authority is the offline

@@ -1,5 +1,7 @@
 // Package rpcauth authenticates clients and authorizes their RPC calls, events and queries.
 //
+// Most programs start at package client, which calls an agent, or at package home, which makes them a member.
+//
 // Every call, also on loopback, needs a TLS 1.3 client certificate of the cluster and a [Token]. A token is a
 // signed list of permissions ([Grant], [Verb]) that is bound to the key of the certificate. So a stolen token
 // is useless without the key, and the key is useless without a token. [Mint] signs tokens with the root key

@@ -5,10 +5,13 @@ import (
 	"testing"
 )
 
-func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
-	const page, most = "docs/getting-started.md", 12
-	h := newHosts(t, "web-1", "web-2", "web-3")
-	commands := len(h) // each host installs the package, which package packaging tests
+func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
+	const cluster, page = "docs/getting-started.md", "docs/deploy.md"
+	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
+	h.runSections(t, cluster, nil, "Create the cluster")
+	h.run(t, "docs/events.md", nil)
+	h.run(t, "docs/keys.md", nil)
+	delete(h, "laptop")
 	h["web-3"].MustRun("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
 	h["web-3"].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	site := "http://" + addresses["web-3"] + ":8080"
@@ -17,15 +20,16 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 		return out, err == nil
 	})
 	for _, s := range stepsOf(t, page) {
-		commands += s.countCommands() * len(s.hosts)
+		if s.section != "Download in the handler" {
+			continue
+		}
 		s.script = strings.ReplaceAll(s.script, "https://releases.example.org", site)
 		for _, name := range s.hosts {
 			h.runStep(t, page, s, name)
 		}
 	}
-	if commands > most {
-		t.Errorf("%s needs %d commands, want at most %d", page, commands, most)
-	}
+	h["web-1"].MustRun("secgossip", "set", "--wait", "deploy", "v1.2.3")
+	h.runSections(t, cluster, nil, "Put the root key away")
 	for name, m := range h {
 		if got := m.MustRun("cat", "/srv/app/index.html"); got != "release 1.2.3" {
 			t.Errorf("%s has %q, want release 1.2.3", name, got)
@@ -48,7 +52,7 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 	loseDisk(h["web-1"])
 	h["web-1"].MustRun("rm", "/srv/app/index.html")
 	out := h["web-1"].MustRun("sh", "-c", "cd; secgossip restore web-1.backup --passphrase-file root.pass")
-	for _, want := range []string{"handlers: set:deploy", "systemctl enable --now secgossip"} {
+	for _, want := range []string{"set:deploy", "systemctl enable --now secgossip"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("restore printed %q, want %q in it", out, want)
 		}

@@ -260,7 +260,6 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h.runQuickStart(t)
 	h.run(t, "docs/people.md", nil)
 	h.runWorkflow(t)
-	h.run(t, "docs/keys.md", nil)
 	h.run(t, "docs/stolen.md", map[string]func(){
 		"A host": func() {
 			if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/.config/secgossip members"); err == nil {

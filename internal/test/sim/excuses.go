@@ -19,7 +19,7 @@ const (
 	noLiveKeeper   excuse = "keepers.md: Without a live keeper, the cluster keeps working, but you cannot invite"
 	hostEvicted    excuse = "stolen.md: Within a second, members refuse the host's keys under any name."
 	clientEvicted  excuse = "stolen.md: Each host that is listed as `confirmed` now refuses the client."
-	issuerEvicted  excuse = "remove-host.md: Until then, new hosts omit their holders."
+	issuerEvicted  excuse = "remove-host.md: so it lists their hosts only after the renewal."
 	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
 	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
 	eventHeldUp    excuse = "handlers.md: for a missing event or payload, and then continues without it."
