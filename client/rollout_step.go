@@ -80,18 +80,18 @@ func (r *rollout) notify(node string, notice Notice) {
 func (r *rollout) fireStep(ctx context.Context, nodes []string, deadline time.Time) ([]stepEvent, error) {
 	req := r.request
 	req.Nodes, req.Coalesce, req.LTime = nodes, false, r.stepTime()
-	var event Event
+	var event Event // signed only once, because a hostile agent can deliver an event that it claims to refuse
+	mayBeSent := false
 	err := r.repeat(ctx, deadline, func() (_ bool, err error) {
 		if event.ID == "" {
 			event, err = r.client.fireAt(ctx, req, r.client.clock.issueTime())
-			return false, err
-		}
-		if _, err = r.client.sendEvent(ctx, event, req.Payload); connect.CodeOf(err) == connect.CodeAlreadyExists {
+		} else if _, err = r.client.sendEvent(ctx, event, req.Payload); connect.CodeOf(err) == connect.CodeAlreadyExists {
 			err = nil
 		}
+		mayBeSent = mayBeSent || event.ID != "" && !isRefused(err)
 		return false, err
 	})
-	if event.ID != "" {
+	if mayBeSent {
 		return []stepEvent{{event, nodes}}, err
 	}
 	if !isTooLarge(err) || len(nodes) == 1 {

@@ -1,13 +1,16 @@
 package client_test
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"testing"
 
+	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
@@ -87,5 +90,32 @@ func TestRolloutWithoutTargetsIsAnError(t *testing.T) {
 	req := rpcauth.EventRequest{Name: "deploy", Tags: []rpcauth.TagFilter{{Tag: "role", Expr: "none"}}}
 	if r, err := openClient(t, startAgent(t)).FireRolling(t.Context(), req, client.RolloutOptions{}); err == nil {
 		t.Errorf("got %+v, want an error", r)
+	}
+}
+
+// denyingAgent claims that it has refused the first two events, and records all distinct events.
+type denyingAgent struct {
+	secgossipv1connect.AgentServiceClient
+	calls  int
+	events map[string]bool
+}
+
+func (a *denyingAgent) FireEvent(
+	ctx context.Context, req *secgossipv1.FireEventRequest,
+) (*secgossipv1.FireEventResponse, error) {
+	a.events[string(req.GetEvent())] = true
+	if a.calls++; a.calls <= 2 {
+		return nil, connect.NewError(connect.CodeUnavailable, "agent is stopping").WithRemote()
+	}
+	return a.AgentServiceClient.FireEvent(ctx, req)
+}
+
+// A hostile agent could deliver each copy of a step to a protected handler.
+func TestAgentCannotMakeARolloutSignAStepAgain(t *testing.T) {
+	f := startFleet(t, 1)
+	agent := &denyingAgent{AgentServiceClient: f.agent.AgentServiceClient, events: make(map[string]bool)}
+	f.agent.AgentServiceClient = agent
+	if f.rollOut(t, 1); agent.calls != 3 || len(agent.events) != 1 {
+		t.Errorf("got %d events in %d calls, want one event in 3 calls", len(agent.events), agent.calls)
 	}
 }

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,7 +23,7 @@ type signerRefusal string
 func (s signerRefusal) Error() string { return string(s) }
 
 const errNoRequest signerRefusal = "the handler has signers, and no live keeper has the client's signed request: " +
-	"set it again"
+	"set it again if the text is yours"
 
 // errRequestAwaited is returned if the request of a value may still arrive.
 var errRequestAwaited = errors.New("waits for the client's signed request from a keeper")
@@ -46,8 +47,9 @@ func (w *worker) checkSigner(e Event) error {
 	case e.Kind == KindValue && !e.isRequest: // a keeper has written its ClientKey
 		refusal = errNoRequest
 	case !slices.Contains(keys, e.ClientKey):
+		ending := base64.StdEncoding.EncodeToString(e.ClientKey[23:]) // as in the key's line
 		refusal = signerRefusal(fmt.Sprintf(
-			"the key of client %q is not among the handler's signers: use a listed client", e.Principal))
+			"the key of client %q (...%s) is not among the handler's signers: use a listed client", e.Principal, ending))
 	default:
 		return nil
 	}
@@ -83,10 +85,15 @@ func (w *worker) recordRefusal(r *Runner, e Event, why error) (isRefusal bool) {
 		result.Event.Payload = nil
 		w.lastRefusal.Store(&result)
 	}
-	if w.config.OnRefusal != nil {
+	w.notifyOfRefusal(e, why)
+	return true
+}
+
+// notifyOfRefusal calls Config.OnRefusal if the error is from checkSigner.
+func (w *worker) notifyOfRefusal(e Event, why error) {
+	if _, ok := errors.AsType[signerRefusal](why); ok && w.config.OnRefusal != nil {
 		w.config.OnRefusal(e, why)
 	}
-	return true
 }
 
 // refusedValue identifies the refusal of a value, so that it is recorded only once.

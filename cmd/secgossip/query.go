@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -160,6 +161,10 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	err := fmt.Errorf("%w: %s", session.ErrUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", session.ErrNotReached, strings.Join(missing, ", "), err)
+	}
+	mayNeedTime := func(v unansweredView) bool { return v.Reason != unansweredReasons[client.Failed][0] }
+	if !slices.ContainsFunc(unanswered, mayNeedTime) {
+		return problem.New(err, "on these hosts, {} shows the results", problem.OnOther("secgossip handlers runs"))
 	}
 	return problem.New(err, "a longer --timeout gives their handlers more time; on these hosts, {} shows the results",
 		problem.OnOther("secgossip handlers runs"))

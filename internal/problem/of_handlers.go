@@ -113,8 +113,8 @@ var (
 		Code: "value-not-run", Severity: Warning, Kind: Handlers,
 		Text:  "value {1} is not completed: {2}",
 		Cause: "a host runs a value only while its client and its keeper are valid, and its signers allow it",
-		Fix: Do("nothing is to do on this host: if the value is still right, let any client set it again. " +
-			"A handler with signers needs a listed client"),
+		Fix: Do("if the value is still right, let any client set it again. " +
+			"A handler with signers needs a listed client and a usable file"),
 	})
 	ValueOvertaken = ValueNotRun.withWording(Declaration{
 		Text:  "value {1} is not completed: a later event has replaced it on this host",

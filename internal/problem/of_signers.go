@@ -6,13 +6,13 @@ var (
 		Code: "signers-unusable", Severity: Critical, Kind: Handlers,
 		Text:  "{1} runs for no client, because of its file of signers: {2}",
 		Cause: "the file is missing, empty or damaged, or other users than root can change it",
-		Fix:   Do("let root write one line for each client. {} prints it there", OnOther("secgossip pki signer")),
+		Fix:   Do("let root write one line for each client. {} prints it on the client's machine", OnOther("secgossip pki signer")),
 	})
 	SignerRefused = declare(Declaration{
 		Code: "signer-refused", Severity: Warning, Kind: Security,
 		Text:  "{1}: {2}",
 		Cause: "a client lacks its line in the file of signers, or an attacker has issued that client",
-		Fix: Do("{} shows the requests. If the client is yours, add the line that {} prints there. "+
+		Fix: Do("{} shows the requests. If the client is yours, add the line that {} prints on its machine. "+
 			"This warning ends with the next run, or after a day",
 			Here("secgossip audit show --refused"), OnOther("secgossip pki signer")),
 	})

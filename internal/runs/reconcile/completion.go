@@ -136,7 +136,8 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	switch {
 	case p.IsBusy || p.HasCompleted(present) || p.IsOvertaken(present, now):
 		return false, time.Time{}
-	case IsPlausiblyNewer(p.Number, present.Number, now):
+	case IsPlausiblyNewer(p.Number, present.Number, now),
+		p.ID != "" && p.ID < present.ID && IsPlausiblyNewer(p.Number+1, present.Number, now): // the lower id wins a tie
 		p.Failure = "this host has completed a later value"
 		return false, time.Time{}
 	case now.Before(p.NextRun):

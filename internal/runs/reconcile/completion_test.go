@@ -66,3 +66,19 @@ func TestTrackerForgetsTheOldestNames(t *testing.T) {
 		t.Errorf("got %d names and %+v, want %d without the oldest", got, tracker.Progress("0"), maxNames)
 	}
 }
+
+// A stolen keeper can make a client sign two texts with one number.
+func TestValuesWithOneNumberCannotAlternate(t *testing.T) {
+	var tracker Tracker
+	ran := ""
+	for _, id := range []string{"b", "a", "b", "a"} {
+		v := Value{Name: "deploy", ID: id, Number: 7}
+		if isDue, _ := tracker.ClaimRun(v, time.Now()); isDue {
+			tracker.EndRun(v, nil, "", time.Now())
+			ran += id
+		}
+	}
+	if ran != "ba" {
+		t.Errorf("got runs for %q, want one for b and then one for a", ran)
+	}
+}

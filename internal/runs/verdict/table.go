@@ -146,8 +146,8 @@ var (
 		"its client was evicted or is no signer, or a later event or value replaced it",
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
 	clientUnlisted = complain(Failure, "a handler on {hosts} does not have this client among its signers",
-		"use a listed client, or let root add the line of {} to the handler's file of signers",
-		problem.Here("secgossip pki signer"))
+		"use a listed client, or let root add the line of {} to the handler's file of signers. "+
+			"If that file is unusable, {} names it", problem.Here("secgossip pki signer"), problem.Here("secgossip status"))
 	handlerRemoved = complain(Failure, "handlers did not run on {hosts}: a reload has removed them",
 		"fire the event again if other handlers have replaced them")
 	eventRunning = complain(Incomplete, "handlers are not done on {hosts}",
@@ -180,7 +180,7 @@ var (
 		"{} shows their output to a client with the grant monitor. The hosts repeat the run by themselves",
 		problem.Here("secgossip handlers runs --node NAME --event {1}"))
 	valueNotRun = complain(Failure, "handlers do not run for the value on {hosts}",
-		"if the value is right, set it again: {3}")
+		"fix the reason in the table; if the value is right, set it again: {3}")
 	valueReplaced = complain(Failure, "a later event has replaced {text} on {hosts}",
 		"to run it on all hosts again, use {3}")
 	textUnknown = complain(Failure, "a later event may have failed on {hosts}, whose older version hides that",
