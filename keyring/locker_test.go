@@ -88,7 +88,7 @@ func TestFilesAreOrdinaryAgeFiles(t *testing.T) {
 	scryptIdentity := must(age.NewScryptIdentity("correct horse"))(t)
 	scryptRecipient := must(age.NewScryptRecipient("correct horse"))(t)
 	scryptRecipient.SetWorkFactor(10)
-	classicIdentity := must(age.GenerateX25519Identity())(t)
+	classicIdentity := newClassicIdentity(t)
 	classic := newTestUnlock(t, OpenIdentityLocker, classicIdentity.String())
 	for _, test := range []struct {
 		name      string
@@ -138,7 +138,7 @@ func TestForeignUnlockKeysAreRefused(t *testing.T) {
 	machine, other := newTestMachine(t), newTestMachine(t)
 	right, wrong := newTestPassphrase(t, "correct horse"), newTestPassphrase(t, "correct horsf")
 	forMachine, forPassphrase := mustSeal(t, machine, []byte("secret")), mustSeal(t, right, []byte("secret"))
-	classic := must(age.GenerateX25519Identity())(t)
+	classic := newClassicIdentity(t)
 	forClassic := encryptWithAge(t, []byte("secret"), classic.Recipient())
 	for _, test := range []struct {
 		name string
@@ -317,7 +317,7 @@ func TestMachineLockerIsReadAgain(t *testing.T) {
 
 func TestBadMachineKeysAreRefusedWithoutQuotingThem(t *testing.T) {
 	identity := must(age.GenerateHybridIdentity())(t).String()
-	classic := must(age.GenerateX25519Identity())(t).String()
+	classic := newClassicIdentity(t).String()
 	flipped := []byte(identity)
 	flipped[30] ^= 3 // another upper-case letter
 	for name, test := range map[string]struct {

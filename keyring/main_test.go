@@ -77,7 +77,7 @@ func newTestUnlock(t testing.TB, open func(path string) (*Locker, error), text s
 
 func newTestClassic(t testing.TB) *Locker {
 	t.Helper()
-	return newTestUnlock(t, OpenIdentityLocker, must(age.GenerateX25519Identity())(t).String())
+	return newTestUnlock(t, OpenIdentityLocker, newClassicIdentity(t).String())
 }
 
 // newTestPassphrase returns a passphrase Locker with a work factor below the minimum, so that tests are fast.
@@ -134,4 +134,13 @@ func wantFiles(t testing.TB, path string, names ...string) {
 	if strings.Join(got, " ") != strings.Join(names, " ") {
 		t.Errorf("files: got %q, want %q", got, names)
 	}
+}
+
+func newClassicIdentity(t testing.TB) *age.X25519Identity {
+	//lint:ignore SA1019 released versions accept such an identity as an unlock key
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return identity
 }

@@ -13,7 +13,7 @@ import (
 
 // A service manager credential has no declared type, so its content decides.
 func TestCredentialTypeIsDetectedFromContent(t *testing.T) {
-	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), must(age.GenerateX25519Identity())(t).String()
+	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), newClassicIdentity(t).String()
 	for name, test := range map[string]struct {
 		text, want string
 		same       func(path string) (*Locker, error)
@@ -119,7 +119,7 @@ func TestNewPassphrasesCanBeTyped(t *testing.T) {
 }
 
 func TestIdentitiesReadHoweverTheyWereSaved(t *testing.T) {
-	identity := must(age.GenerateX25519Identity())(t).String()
+	identity := newClassicIdentity(t).String()
 	want := newTestUnlock(t, OpenIdentityLocker, identity).String()
 	var wide strings.Builder
 	for _, c := range []byte("# mine\r\n" + identity) {
@@ -137,7 +137,7 @@ func TestIdentitiesReadHoweverTheyWereSaved(t *testing.T) {
 }
 
 func TestBadUnlockFilesAreRefusedWithoutQuotingThem(t *testing.T) {
-	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), must(age.GenerateX25519Identity())(t).String()
+	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), newClassicIdentity(t).String()
 	for name, test := range map[string]struct {
 		open func(path string) (*Locker, error)
 		text string

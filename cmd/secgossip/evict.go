@@ -119,7 +119,7 @@ func (c *revokeCommand) checkInvited(answer *secgossipv1.RevokeNameResponse) err
 	case isUnknown:
 		c.e.warn("{} is only closed, because its hosts are unknown here; {}", name, where)
 	case c.isRecursive && len(answer.GetInvited()) > 0:
-		return problem.New(fmt.Errorf("only %s is locked out, and the identities that it has let in stay valid: %s",
+		return problem.New(fmt.Errorf("only %s is locked out, and the identities that it has invited stay valid: %s",
 			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "the agent's log has the reason"))),
 			"evict the identities that you do not trust one by one")
 	}
@@ -169,8 +169,8 @@ func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 
 func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 	if len(view.SilentKeepers) > 0 {
-		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: an upgraded keeper "+
-			"follows up when they are back, and its status warns until then", term.SafeText(name),
+		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: status warns "+
+			"until this keeper has checked them. If it has an older version, run this again later", term.SafeText(name),
 			term.SafeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }
@@ -189,6 +189,8 @@ func (e *env) warnOfEvictedKeeper(
 		e.warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {}",
 			term.SafeText(req.GetName()),
 			problem.Here("secgossip evict {1} --root-file FILE --since TIME", term.SafeText(req.GetName())))
+		e.warn("a client with another name on that host stays valid, such as operator on the first keeper. {} ends it",
+			problem.Here("secgossip evict client NAME"))
 	}
 }
 
@@ -231,7 +233,7 @@ func (e *env) showInvited(w io.Writer, view revokedView, name string) {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
-		fmt.Fprint(w, e.hint("\n{} has let these in, and they go on. Evict those that you do not trust, or all: {}\n",
+		fmt.Fprint(w, e.hint("\n{} has invited these identities, which stay valid. Evict those that you do not trust, or all: {}\n",
 			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
 		term.WriteTable(w, enrollmentRows(view.Invitees))
 	}

@@ -107,7 +107,7 @@ func (e *env) listInvitations(ctx context.Context, s *session.Session) error {
 	return e.printResult(map[string][]openInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {
 		defer e.showClosedInvitations(w, closed)
 		if len(views) == 0 {
-			fmt.Fprintln(w, "No invitation is open at this keeper.")
+			fmt.Fprintln(w, "No invitation is open at this keeper. Ask each other keeper with --rpc-addr.")
 			return
 		}
 		term.WriteTable(w, term.TableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"},

@@ -11,7 +11,7 @@ var (
 	})
 	LateGuests = declare(Declaration{
 		Code: "late-enrollment", Severity: Warning, Kind: Security,
-		Text:  "the evicted {1} has let these in at a keeper that had missed the eviction: {2}",
+		Text:  "the evicted {1} has invited these identities at a keeper that had missed the eviction: {2}",
 		Cause: "an honest host or client looks the same as one of the attacker",
 		Fix: Do("run {} for each that is not yours. This warning ends after a day",
 			OnKeeper("secgossip evict NAME --with-invited")),

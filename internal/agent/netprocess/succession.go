@@ -75,7 +75,7 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 		// have arrived yet.
 		if p.identityStore.failures++; p.identityStore.failures > 1 && ctx.Err() == nil {
 			found := problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err))
-			if errors.Is(err, pki.ErrForeign) && trust.IsRootReplaced() && p.mayHaveIssuer() {
+			if trust.IsRootReplaced() && p.mayHaveIssuer() && isForeignTo(bundle, certificate) {
 				found = problem.RootMissed.New(p.identity.Identity.Name)
 			}
 			p.problems.Set("identity", found)
@@ -132,4 +132,14 @@ func (p *process) answerRootQuery([]byte) ([]byte, error) {
 		s.IsReplaced = trust.IsRootReplaced() && !trust.IsRootChanging()
 	}
 	return s.Encode()
+}
+
+// isForeignTo reports whether no root in a bundle has signed a certificate chain.
+func isForeignTo(bundle, certificate []byte) bool {
+	trust, err := pki.ParseBundle(bundle)
+	chain, _ := pki.ParseCertificates(certificate) // this process has encoded it
+	if err == nil {
+		_, err = trust.VerifyChain(chain, time.Now(), pki.KindNode)
+	}
+	return errors.Is(err, pki.ErrForeign) || errors.Is(err, pki.ErrRootReplaced)
 }
