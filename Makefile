@@ -160,7 +160,7 @@ figures: ## Measure a node in clusters of 3 to 500, in virtual time
 .PHONY: versus
 versus: VERSION := $(RELEASE)
 versus: BIN := bin/versus
-versus: build ## Measure 3, 10 and 30 agents beside as many of Serf's
+versus: build ## Compare with Serf, on slow and lossy links and on loopback
 	cd bench && $(GO) run . -bin ../$(BIN)/secgossip $(if $(PARTS),-parts $(PARTS)) $(if $(FORMER),-former $(FORMER))
 
 # It needs QEMU and apt, and takes some minutes for each kernel. One alone:

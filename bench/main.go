@@ -239,7 +239,7 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		}
 	}
 	fmt.Printf("%s; load before %s, after %s\n\n", hardware(), before, load())
-	if len(programs) > 1 {
+	if len(programs) > 1 && !slices.Equal(chosen, []string{"internet"}) {
 		compareFigures(programs).print(os.Stdout)
 	}
 	return failed

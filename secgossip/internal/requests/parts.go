@@ -31,8 +31,8 @@ const (
 	maxUnansweredPartsRequests = 5
 
 	// maxWaitingPartsRequests limits the requests that wait for an answer. All members request the payload of an event
-	// at the same time, and a dropped request costs firstPartTimeout. partsRequestsPerMember is the share of one member,
-	// with spare slots for answers that are just ending.
+	// at the same time, and a dropped request costs firstPartTimeout. partsRequestsPerMember is the share of one
+	// member, with spare slots for answers that are just ending.
 	maxWaitingPartsRequests = 256
 	partsRequestsPerMember  = 2 * payloadsPerMember
 
