@@ -154,7 +154,8 @@ func (e *env) readEnrollInput(ctx context.Context, home homedir.Home) (enrollInp
 	case occupied != nil:
 		return input, occupied
 	case err != nil:
-		return input, problem.New(err, "nothing was changed; paste the whole line that {} prints on a keeper",
+		return input, problem.New(err,
+			"nothing was changed; paste the whole line that {} prints on a keeper. In CI, check that the secret is set",
 			problem.OnKeeper("secgossip invite NAME"))
 	}
 	return input, home.CheckInvitation(input.invitation)

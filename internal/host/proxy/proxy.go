@@ -84,11 +84,17 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 		err = fmt.Errorf("it refused: %w", innerError(err))
 	}
 	conn.Close()
+	refusal := fmt.Errorf("%w %s: %v", ErrNoTunnel, proxy.Host, err)
+	if errors.Is(err, errLogin) {
+		return nil, problem.New(refusal, "correct the user and the password in "+variable)
+	}
 	host, port, _ := net.SplitHostPort(address)
-	return nil, problem.New(fmt.Errorf("%w %s: %v", ErrNoTunnel, proxy.Host, err),
+	return nil, problem.New(refusal,
 		"the proxy must allow port {} of {}, and an agent must listen there. Also check the scheme, the user and the "+
 			"password in "+variable, port, host)
 }
+
+var errLogin = errors.New("wrong or missing login")
 
 // innerError returns err without the addresses that package net adds.
 func innerError(err error) error {
@@ -128,6 +134,8 @@ func openHTTP(conn net.Conn, proxy *url.URL, address string) error {
 	switch {
 	case err != nil:
 		return errors.New("no valid HTTP answer")
+	case answer.StatusCode == http.StatusProxyAuthRequired, answer.StatusCode == http.StatusUnauthorized:
+		return fmt.Errorf("%d %s: %w", answer.StatusCode, http.StatusText(answer.StatusCode), errLogin)
 	case answer.StatusCode/100 != 2:
 		return fmt.Errorf("%d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 	}
