@@ -23,7 +23,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	f.must(os.Rename(node, node+".full"))
 	f.must(os.Mkdir(node, 0o700))
 	if err := syscall.Mount("none", node, "tmpfs", 0, "size=64k,mode=0700"); err != nil {
-		missing.SkipPrivilegedf(f, "mounting a tmpfs: %v", err)
+		missing.SkipPrivilegedf(f.T, "mounting a tmpfs: %v", err)
 	}
 	f.Cleanup(func() { f.check(syscall.Unmount(node, 0)) })
 	f.must(os.CopyFS(node, os.DirFS(node+".full")))
