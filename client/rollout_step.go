@@ -85,8 +85,10 @@ func (r *rollout) fireStep(ctx context.Context, nodes []string, deadline time.Ti
 	err := r.repeat(ctx, deadline, func() (_ bool, err error) {
 		if event.ID == "" {
 			event, err = r.client.fireAt(ctx, req, r.client.clock.issueTime())
-		} else if _, err = r.client.sendEvent(ctx, event, req.Payload); connect.CodeOf(err) == connect.CodeAlreadyExists {
-			err = nil
+		} else {
+			if _, err = r.client.sendEvent(ctx, event, req.Payload); connect.CodeOf(err) == connect.CodeAlreadyExists {
+				err = nil
+			}
 		}
 		mayBeSent = mayBeSent || event.ID != "" && !isRefused(err)
 		return false, err

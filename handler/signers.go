@@ -49,7 +49,8 @@ func (w *worker) checkSigner(e Event) error {
 	case !slices.Contains(keys, e.ClientKey):
 		ending := base64.StdEncoding.EncodeToString(e.ClientKey[23:]) // as in the key's line
 		refusal = signerRefusal(fmt.Sprintf(
-			"the key of client %q (...%s) is not among the handler's signers: use a listed client", e.Principal, ending))
+			"the key of client %q (...%s) is not among the handler's signers: use a listed client",
+			e.Principal, ending))
 	default:
 		return nil
 	}
@@ -137,7 +138,7 @@ func (w *worker) findSharedRight(other *worker) string {
 	switch {
 	case w.sharesWritablePath(other):
 		return "shares a writable path"
-	case slices.ContainsFunc(other.writablePaths, func(path string) bool { return sandbox.IsPathWithin(signers, path) }):
+	case slices.ContainsFunc(other.writablePaths, func(dir string) bool { return sandbox.IsPathWithin(signers, dir) }):
 		return "has the file of signers in a writable path"
 	}
 	return ""

@@ -162,8 +162,8 @@ func (n *Node) exportValueResult(r values.Result) ValueResult {
 func (n *Node) SignedValues() [][]byte { return values.EncodeItems(n.listNonEmptyValues()...) }
 
 // ValueRequest returns the request that the client of a value has signed, for rpcauth.VerifyValueSignature. If the node
-// lacks it, the result is nil, and Config.OnValues follows each attempt to fetch it. isLost is true if no live keeper has
-// the request.
+// lacks it, the result is nil, and Config.OnValues follows each attempt to fetch it. isLost is true if no live keeper
+// has the request.
 func (n *Node) ValueRequest(id [16]byte) (request []byte, isLost bool) { return n.values.Original(id) }
 
 // VerifyValue verifies one value of Node.SignedValues with the credential that follows it. If the value is well-formed

@@ -51,7 +51,9 @@ func newAuditShowCmd(e *env) *cobra.Command {
 				return e.showAuditOfHost(cmd.Context(), filter)
 			}
 			e.isForCluster = true
-			return session.Use(e.connect, func(s *session.Session) error { return e.showAuditOfAgents(cmd.Context(), s, filter) })
+			return session.Use(e.connect, func(s *session.Session) error {
+				return e.showAuditOfAgents(cmd.Context(), s, filter)
+			})
 		}),
 	}
 	flags := cmd.Flags()

@@ -68,7 +68,8 @@ func (e *env) showAuditOfAgents(ctx context.Context, s *session.Session, filter 
 			return err
 		}
 	}
-	unread := slices.DeleteFunc(namesOf(members.GetMembers()), func(name string) bool { return slices.Contains(read, name) })
+	unread := slices.DeleteFunc(namesOf(members.GetMembers()),
+		func(name string) bool { return slices.Contains(read, name) })
 	if len(unread) > 0 {
 		e.warn("these logs were not read: {}. They may have further calls. Run {} there",
 			term.SafeText(strings.Join(unread, ", ")), problem.OnOther("secgossip audit show"))
@@ -97,7 +98,8 @@ func (e *env) fetchAudit(
 func (a auditAnswer) listRecords() (records []agentRecord) {
 	for _, r := range a.GetRecords() {
 		records = append(records, agentRecord{a.GetNode(), audit.Record{
-			Number: r.GetNumber(), Time: r.GetTime().AsTime(), Action: r.GetWhat(), Actor: r.GetBy(), Token: r.GetToken(),
+			Number: r.GetNumber(), Time: r.GetTime().AsTime(), Action: r.GetWhat(),
+			Actor: r.GetBy(), Token: r.GetToken(),
 			Name: r.GetName(), Result: r.GetResult(), Detail: r.GetDetail(), Count: int(r.GetCount()),
 		}})
 	}

@@ -159,7 +159,7 @@ func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s 
 }
 
 // socketAfter returns a session through the host socket if err shows that the local agent was evicted, or listens on
-// an address that only its flags name. Otherwise it returns nil. The socket is safe to use, because only the local agent
+// an address that only its flags name. Otherwise it returns nil. The socket is safe, because only the local agent
 // can own it.
 func (e *env) socketAfter(err error) *session.Session {
 	isElsewhere := errors.Is(err, errno.ConnRefused) && e.ownSocket() != ""

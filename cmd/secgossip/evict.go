@@ -233,7 +233,8 @@ func (e *env) showInvited(w io.Writer, view revokedView, name string) {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
-		fmt.Fprint(w, e.hint("\n{} has invited these identities, which stay valid. Evict those that you do not trust, or all: {}\n",
+		fmt.Fprint(w, e.hint("\n{} has invited these identities, which stay valid. "+
+			"Evict those that you do not trust, or all: {}\n",
 			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
 		term.WriteTable(w, enrollmentRows(view.Invitees))
 	}

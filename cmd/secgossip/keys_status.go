@@ -90,7 +90,8 @@ func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 			scalar.FormatDuration(time.Duration(max(v.AgeSeconds, 0))*time.Second))
 	}
 	if v.Signer != "" {
-		fmt.Fprintf(w, "Keeper %s signed it %s.\n", term.SafeText(v.Signer), term.SafeText(audit.DescribeEpochReason(v.Reason)))
+		fmt.Fprintf(w, "Keeper %s signed it %s.\n", term.SafeText(v.Signer),
+			term.SafeText(audit.DescribeEpochReason(v.Reason)))
 	}
 	switch {
 	case v.Keeper == "":

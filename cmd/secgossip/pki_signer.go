@@ -28,7 +28,7 @@ func newSignerCmd(e *env) *cobra.Command {
 				return err
 			}
 			if home.HasIssuer() {
-				e.warn("this client's key is on a keeper, so a file of signers that lists it does not stop a stolen keeper")
+				e.warn("this client's key is on a keeper, so listing it does not stop a stolen keeper")
 			}
 			line := fmt.Sprintf("%s %s", bytes.TrimSpace(ssh.MarshalAuthorizedKey(key)), own.Name)
 			return e.printResult(map[string]string{"signer": line}, func(w io.Writer) { fmt.Fprintln(w, line) })

@@ -33,7 +33,8 @@ func newReloadCmd(e *env) *cobra.Command {
 					return err
 				}
 				if slices.Contains(answer.GetSettings(), "rotate-every") {
-					if keys, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest)); err == nil && !keys.GetIsKeeper() {
+					keys, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
+					if err == nil && !keys.GetIsKeeper() {
 						e.warn(intervalWithoutEffect)
 					}
 				}

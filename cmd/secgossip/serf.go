@@ -74,7 +74,9 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 			return term.SafeLines(e.localizeHint(session.HintOf(err)))
 		},
 		DefineAgentFlags: func(flags *flag.FlagSet) { defineHandlerFlags(flags, &handlerFlags) },
-		RunAgent:         func(flags config.Config, files []string) int { return e.serfAgent(flags, handlerFlags, files) },
+		RunAgent: func(flags config.Config, files []string) int {
+			return e.serfAgent(flags, handlerFlags, files)
+		},
 	}, args)
 }
 

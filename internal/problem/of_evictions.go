@@ -6,7 +6,8 @@ var (
 		Code: "eviction-unconfirmed", Severity: Warning, Kind: Security, Key: "unconfirmed eviction",
 		Text:  "keeper {1} has not confirmed the eviction of {2}, and may still issue identities for it",
 		Cause: "that keeper is off, cut off or too old",
-		Fix: Do("start or upgrade it. If it runs but cannot reach the cluster, close its ports, or treat it as stolen: {}",
+		Fix: Do("start or upgrade it. If it runs but cannot reach the cluster, close its ports, "+
+			"or treat it as stolen: {}",
 			Here("secgossip evict NAME --root-file FILE --since TIME")),
 	})
 	LateGuests = declare(Declaration{

@@ -6,7 +6,8 @@ var (
 		Code: "signers-unusable", Severity: Critical, Kind: Handlers,
 		Text:  "{1} runs for no client, because of its file of signers: {2}",
 		Cause: "the file is missing, empty or damaged, or other users than root can change it",
-		Fix:   Do("let root write one line for each client. {} prints it on the client's machine", OnOther("secgossip pki signer")),
+		Fix: Do("let root write one line for each client. {} prints it on the client's machine",
+			OnOther("secgossip pki signer")),
 	})
 	SignerRefused = declare(Declaration{
 		Code: "signer-refused", Severity: Warning, Kind: Security,

@@ -45,7 +45,8 @@ func (l *Log) Search(f Filter, limit int) (found []Record, isCut bool, err error
 				return nil
 			})
 		isOlder := len(records) > 0 && records[0].Time.Before(f.Since)
-		if found = append(slices.DeleteFunc(records, isSkipped), found...); err != nil || isOlder || len(found) > limit {
+		found = append(slices.DeleteFunc(records, isSkipped), found...)
+		if err != nil || isOlder || len(found) > limit {
 			break
 		}
 	}

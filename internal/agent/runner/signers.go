@@ -3,7 +3,6 @@ package runner
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 
 	"github.com/secgossip/secgossip/handler"
@@ -34,7 +33,7 @@ func attachRequest(value handler.Event, m *link.Values, cluster pki.ClusterID) h
 	}
 	request, token := value, signed.Token
 	request.LTime, request.ClientKey, request.Principal = signed.Number, [32]byte(token.Key), string(token.Subject)
-	request.TokenID, request.Issuer, request.TokenBegin = hex.EncodeToString(token.ID[:]), token.Signer(), token.NotBefore
+	request.TokenID, request.Issuer, request.TokenBegin = token.IDText(), token.Signer(), token.NotBefore
 	value.Request = &request
 	return value
 }

@@ -54,7 +54,7 @@ func (s *service) RevokeName(
 		answer.HasInvitation = target.uses.IsKnown
 		invitees := target.buildInviteeEvictions()
 		revoked, err := s.revokeTarget(target, append(target.buildRequests(), invitees...))
-		if errors.Is(err, secgossip.ErrRevocations) && len(invitees) > 0 { // many invitees must not protect their inviter
+		if errors.Is(err, secgossip.ErrRevocations) && len(invitees) > 0 { // invitees must not protect their inviter
 			revoked, err = s.revokeTarget(target, target.buildRequests())
 		}
 		done, err := s.auditAndBuildResponse(ctx, revoked, err)

@@ -67,7 +67,7 @@ type Process interface {
 	SyncEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
 	// Audit records an authorization decision and the name that the call affects.
 	Audit(r rpcauth.AuditRecord, about string)
-	// AuditRequest records an event or a query that this agent has accepted for other hosts. count is the size of a batch.
+	// AuditRequest records an accepted event or query for other hosts. count is the size of a batch.
 	AuditRequest(action string, by *rpcauth.Principal, name string, id [16]byte, count int)
 	// ImportIssued imports the records of `pki issue`, and returns the clients that it made here within an hour.
 	ImportIssued(ctx context.Context) (recent []enrollments.Key, err error)

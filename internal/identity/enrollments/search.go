@@ -48,7 +48,7 @@ func (l List) WithoutKeys(keys []Key) List {
 
 // Usable returns the enrollments for which IsUsable is true.
 func (l List) Usable(trust *pki.Trust, now time.Time) List {
-	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool { return !enrollment.IsUsable(trust, now) })
+	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return !one.IsUsable(trust, now) })
 }
 
 // KeysOfClient returns the keys that have had the name of a client, also as the inviter of another identity.

@@ -147,7 +147,8 @@ var (
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
 	clientUnlisted = complain(Failure, "a handler on {hosts} does not have this client among its signers",
 		"use a listed client, or let root add the line of {} to the handler's file of signers. "+
-			"If that file is unusable, {} names it", problem.Here("secgossip pki signer"), problem.Here("secgossip status"))
+			"If that file is unusable, {} names it",
+		problem.Here("secgossip pki signer"), problem.Here("secgossip status"))
 	handlerRemoved = complain(Failure, "handlers did not run on {hosts}: a reload has removed them",
 		"fire the event again if other handlers have replaced them")
 	eventRunning = complain(Incomplete, "handlers are not done on {hosts}",

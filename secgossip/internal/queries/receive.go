@@ -195,7 +195,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 func isBuiltin(query Query) bool { return strings.HasPrefix(query.Name, "_") }
 
 // recordQuery records a query in the journal, and reports whether it is new. A built-in query runs no handler, so its
-// replay after a restart changes nothing. Therefore only its targets sync it. If the write fails, recordQuery records it
+// replay after a restart changes nothing. So only its targets sync it. If the write fails, recordQuery records it
 // in memory, so that a host with a full disk still reports its rollback.
 func (x *Exchange) recordQuery(query Query, isTarget bool) (fresh bool, err error) {
 	entries := []persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}}

@@ -143,7 +143,8 @@ func (r *securityReader) readInvitations(t *ui.Table) error {
 	t.Columns = []string{"Name", "Used", "Invited by", "Ends", "ID"}
 	answer, err := r.ListInvitations(r.ctx, new(secgossipv1.ListInvitationsRequest))
 	for _, i := range answer.GetInvitations() {
-		t.AddRow(i.GetName(), fmt.Sprintf("%d of %d", i.GetUsed(), i.GetHosts()), i.GetBy(), formatTime(i.GetEnds()), i.GetId())
+		t.AddRow(i.GetName(), fmt.Sprintf("%d of %d", i.GetUsed(), i.GetHosts()), i.GetBy(),
+			formatTime(i.GetEnds()), i.GetId())
 	}
 	return err
 }

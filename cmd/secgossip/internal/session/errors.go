@@ -98,7 +98,8 @@ func (s *Session) ExplainCallError(err error) error {
 		return err
 	}
 	if addr := s.askLocalRPCAddr(); addr != "" {
-		return problem.New(err, "the agent of this host listens on another address: add --rpc-addr {}", shell.Quote(addr))
+		return problem.New(err, "the agent of this host listens on another address: add --rpc-addr {}",
+			shell.Quote(addr))
 	}
 	if s.IsClientOnly && s.Addr == client.DefaultAddr {
 		return problem.New(err, "is the agent running on this host? A client calls its own host if the keeper had no "+

@@ -22,7 +22,8 @@ func main() {
 		refused = slices.Concat(refused, container.LandlockCalls)
 	}
 	runtime.LockOSThread()
-	if err := errors.Join(container.RefuseCalls(refused), container.KeepCapabilities(container.Capabilities)); err != nil {
+	if err := errors.Join(container.RefuseCalls(refused),
+		container.KeepCapabilities(container.Capabilities)); err != nil {
 		log.Fatal(err)
 	}
 	log.Fatal(syscall.Exec("/usr/bin/env", append([]string{"env", "TEST_MACHINE="}, flag.Args()...), os.Environ()))
