@@ -128,4 +128,5 @@ func listStoryScenarios(hasAll bool) (all []scenario) {
 }
 
 // fixedSeeds lists the seeds of the fixed suite. It is the output of the flag -choose.
-const fixedSeeds = "5,8,19,22,47,50,57,94"
+const fixedSeeds = "800002,800003,800019,800021,800047,800072,800097,800104,800107,800110,800117,800161," +
+	"800171,800174,800192"
