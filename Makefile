@@ -182,7 +182,7 @@ fuzz: ## Fuzz every parser for FUZZTIME each (default 10s)
 		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package"; \
 	done
 
-# It compiles a changed copy of one package for each threat in docs/threats.md.
+# It compiles a changed copy of one package for each threat in docs/internals/threats.md.
 # Some threats alone: make defences IDS='N02 C04'
 .PHONY: defences
 defences: ## Remove each defence from a copy, and show that a test fails

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// table is a Markdown table in the format of docs/performance.md. Its first row is the header.
+// table is a Markdown table in the format of docs/reference/performance.md. Its first row is the header.
 type table struct {
 	rows  [][]string
 	notes []string // one line for each measurement that was skipped

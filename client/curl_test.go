@@ -17,7 +17,7 @@ func TestCurlCommandsOfTheManualWork(t *testing.T) {
 			missing.Skipf(t, "%v", err)
 		}
 	}
-	page, err := os.ReadFile("../docs/api.md")
+	page, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}

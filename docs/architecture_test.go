@@ -8,7 +8,7 @@ import (
 )
 
 func TestArchitectureNamesFilesThatExist(t *testing.T) {
-	paths := allMatches("`((?:[a-z]+|\\*)/[a-z0-9_./]+)`", read(t, "architecture.md"))
+	paths := allMatches("`((?:[a-z]+|\\*)/[a-z0-9_./]+)`", read(t, "internals/architecture.md"))
 	if len(paths) < 20 {
 		t.Fatalf("got the paths %q, want at least 20", paths)
 	}
@@ -24,7 +24,7 @@ func TestArchitectureShowsEachGroupOfTheTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := firstColumn(t, "architecture.md", "## The tree")
+	shown := firstColumn(t, "internals/architecture.md", "## The tree")
 	for _, group := range groups {
 		if group.IsDir() && !slices.Contains(shown, "internal/"+group.Name()) {
 			t.Errorf("the tree in architecture.md lacks internal/%s", group.Name())

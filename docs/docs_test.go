@@ -42,14 +42,14 @@ func TestDocumentsNameTestsThatExist(t *testing.T) {
 
 func TestThreatsHaveTheirTests(t *testing.T) {
 	var got []string
-	for _, row := range rows(t, "threats.md", "## Attacks and defences") {
+	for _, row := range rows(t, "internals/threats.md", "## Attacks and defences") {
 		got = append(got, row[0])
 	}
 	compare(t, "threats", got, slices.Collect(maps.Keys(defences)))
 }
 
 func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
-	text := read(t, "serf.md")
+	text := read(t, "guides/serf.md")
 	flags := flagsOf(t, "../cmd/secgossip")
 	ofOthers := regexp.MustCompile(`(?m)^ *(systemctl|ln) .*`)
 	for _, name := range allMatches("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
@@ -74,7 +74,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 
 // A reader must find every command, option and call of Serf under its Serf name.
 func TestEverythingOfSerfIsInTheTables(t *testing.T) {
-	text := read(t, "serf.md")
+	text := read(t, "guides/serf.md")
 	for section, names := range map[string]string{
 		"Commands":                "agent event query force-leave info join keygen keys leave members monitor reachability rtt tags version",
 		"Options of the commands": "-rpc-addr -rpc-auth SERF_RPC_ADDR SERF_RPC_AUTH -format -coalesce -node -tag -timeout -no-ack -relay-factor -prune -detailed -name -status -role -log-level -verbose -set -delete -version",
@@ -122,7 +122,7 @@ func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 			want = append(want, value.ExactString())
 		}
 	}
-	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), want)
+	compare(t, "exit codes", firstCells(t, "reference/commands.md", "## Exit codes"), want)
 }
 
 // Every flag that the pages and the help texts name must exist. The agent's settings are flags too.
@@ -132,7 +132,7 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 		flags = append(flags, setting.Name)
 	}
 	ofOthers := regexp.MustCompile(`(systemd-creds|systemctl) .*`)
-	named := allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), ""))
+	named := allMatches("--([a-z][a-z-]*)", read(t, "reference/commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), ""))
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))
 	}
@@ -152,7 +152,7 @@ func TestGrantsAreThoseOfTheCode(t *testing.T) {
 			want[i] += "GLOB"
 		}
 	}
-	compare(t, "grants", firstColumn(t, "commands.md", "## Grants"), want)
+	compare(t, "grants", firstColumn(t, "reference/commands.md", "## Grants"), want)
 }
 
 // The comment of each call in agent.proto must name the grants that the agent requires.
@@ -177,7 +177,7 @@ func TestCallsNeedTheirGrants(t *testing.T) {
 
 func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 	var got []string
-	for _, cell := range firstColumn(t, "metrics.md", "## Metrics") {
+	for _, cell := range firstColumn(t, "reference/metrics.md", "## Metrics") {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
@@ -198,7 +198,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
 	var got []string
-	for _, row := range rows(t, "metrics.md", "## Alerts") {
+	for _, row := range rows(t, "reference/metrics.md", "## Alerts") {
 		got = append(got, row[1])
 	}
 	compare(t, "alerts", got, allMatches(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
@@ -215,7 +215,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 	want = slices.AppendSeq(want, maps.Keys(listener.Counters()))
 	want = slices.AppendSeq(want, maps.Keys(secgossiptest.NewCluster(t, 1).Nodes[0].Figures().Counters))
 	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // a gauge, not a counter
-	compare(t, "counters", firstColumn(t, "metrics.md", "## Counters"), want)
+	compare(t, "counters", firstColumn(t, "reference/metrics.md", "## Counters"), want)
 }
 
 // The limits in the pages must match the constants in the code.
@@ -228,19 +228,19 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"../README.md", "4,096 nodes", wireFolder, "MaxRecords", 4096},
 		{"../README.md", "1 MiB for each event or answer", wireFolder, "MaxLargePayload", 1 << 20},
 		{"../README.md", "clocks within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
-		{"networks.md", "agree within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
+		{"guides/networks.md", "agree within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
 		{"../README.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
-		{"troubleshooting.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
-		{"troubleshooting.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
-		{"troubleshooting.md", "or after 3 days", "../secgossip/internal/events", "MissedEventRetention", int64(3 * 24 * time.Hour)},
-		{"add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
-		{"certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
-		{"remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
-		{"certificates.md", "or 90 with `pki issue`", "../internal/identity/homedir", "NodeLife", int64(90 * 24 * time.Hour)},
-		{"certificates.md", "| 30 days, or 90", "../internal/identity/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
-		{"certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
-		{"certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
-		{"configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/members", "MaxTagsSize", 4096},
+		{"reference/troubleshooting.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
+		{"reference/troubleshooting.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
+		{"reference/troubleshooting.md", "or after 3 days", "../secgossip/internal/events", "MissedEventRetention", int64(3 * 24 * time.Hour)},
+		{"guides/add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
+		{"guides/certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
+		{"guides/remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
+		{"guides/certificates.md", "or 90 with `pki issue`", "../internal/identity/homedir", "NodeLife", int64(90 * 24 * time.Hour)},
+		{"guides/certificates.md", "| 30 days, or 90", "../internal/identity/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
+		{"guides/certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
+		{"guides/certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
+		{"reference/configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/members", "MaxTagsSize", 4096},
 		{helpFolder + "secgossip-event.txt", "at most 1h", "../rpcauth", "MaxEventLife", int64(time.Hour)},
 	} {
 		if !strings.Contains(read(t, limit.page), limit.text) {
@@ -254,7 +254,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 
 func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 	// The table contains whole command lines, but a command's Use field has only the last word.
-	got := strings.Fields(strings.Join(firstColumn(t, "commands.md", "## All commands"), " "))
+	got := strings.Fields(strings.Join(firstColumn(t, "reference/commands.md", "## All commands"), " "))
 	compare(t, "commands", append(got, "secgossip"), usesOf(t, "../cmd/secgossip"))
 }
 
@@ -262,7 +262,7 @@ func TestFilesAreThoseOfAHome(t *testing.T) {
 	want := stringConstantsOf(t, "../internal/identity/homedir/home.go", func(spec *ast.ValueSpec) bool {
 		return strings.HasPrefix(spec.Names[0].Name, "file") || strings.HasPrefix(spec.Names[0].Name, "dir")
 	})
-	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), want)
+	compare(t, "files of a home", firstColumn(t, "reference/configuration.md", "## Files"), want)
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
@@ -281,15 +281,15 @@ func TestLogKeysAreThoseOfTheCode(t *testing.T) {
 // documents returns the paths of all documentation files, relative to this folder.
 func documents(t *testing.T) []string {
 	t.Helper()
-	list, err := filepath.Glob("*.md")
+	list, err := filepath.Glob("*/*.md")
 	if err != nil || len(list) < 4 {
 		t.Fatalf("found %q (%v): this is not the folder of the documents", list, err)
 	}
-	return append(list, "../README.md", "../SECURITY.md", "../CONTRIBUTING.md")
+	return append(list, "index.md", "../README.md", "../SECURITY.md", "../CONTRIBUTING.md")
 }
 
 func TestServicePageIsRightAboutTheUnit(t *testing.T) {
-	unit, page := read(t, "../packaging/secgossip.service"), read(t, "service.md")
+	unit, page := read(t, "../packaging/secgossip.service"), read(t, "guides/service.md")
 	for line, says := range map[string]string{
 		"RestartSec=5":      "starts again after 5 s",
 		"WatchdogSec=3min":  "stuck for 3 minutes",

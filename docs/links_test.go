@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Releases cannot be changed, so each page that their sources and packages name must keep its subject.
+// Releases cannot be changed, so each page that their sources and packages name must still lead to its subject.
 func TestPagesThatReleasesNameKeepTheirSubjects(t *testing.T) {
 	for page, subjects := range map[string][]string{
 		"../README.md": {"secgossip init"},                           // the home page of the packages
@@ -17,9 +17,16 @@ func TestPagesThatReleasesNameKeepTheirSubjects(t *testing.T) {
 		"handlers.md":  {"## What a handler is given", "## JSON"},    // handler/doc.go, handler/json.go
 		"people.md":    {"SECGOSSIP_CLIENT", "--grant event:deploy"}, // packaging/github-deploy.yaml
 		"protocol.md":  {"Packet"},                                   // secgossip/internal/wire/doc.go
+
+		"autoscaling.md": {"invitation"}, "delivery.md": {"5.6."}, "deploy.md": {"--rolling"},
+		"keepers.md": {"lost keeper"}, "troubleshooting.md": {"## Codes"},
 	} {
+		text := read(t, page)
+		for _, target := range allMatches(`^See \[.*\]\((.*)\)`, text) {
+			text = read(t, target)
+		}
 		for _, subject := range subjects {
-			if !strings.Contains(strings.ToLower(read(t, page)), strings.ToLower(subject)) {
+			if !strings.Contains(strings.ToLower(text), strings.ToLower(subject)) {
 				t.Errorf("%s lacks %q, but a release refers to the page for that", page, subject)
 			}
 		}
@@ -32,7 +39,7 @@ func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
 		if err != nil || !entry.Type().IsRegular() || !isShipped(path) {
 			return err
 		}
-		for _, link := range allMatches(`\bdocs/([\w-]+\.md(?:#[\w-]+)?)`, read(t, path)) {
+		for _, link := range allMatches(`\bdocs/([\w/-]+\.md(?:#[\w-]+)?)`, read(t, path)) {
 			count++
 			page, anchor, _ := strings.Cut(link, "#")
 			text, err := os.ReadFile(page)

@@ -30,7 +30,7 @@ func TestLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 		}
 	}
 	var got []string
-	for _, row := range rows(t, "protocol.md", "### 8.1. Sizes and numbers") {
+	for _, row := range rows(t, "internals/protocol.md", "### 8.1. Sizes and numbers") {
 		got = append(got, row[0]+" = "+figure(t, row[1]))
 	}
 	compare(t, "limits", got, want)
@@ -41,7 +41,7 @@ func TestLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	constants := constantsOf(t, transportFolder, "*.go")
 	maps.Copy(constants, constantsOf(t, requestsFolder, "*.go"))
-	for _, row := range rows(t, "protocol.md", "### 8.2. Times and shares") {
+	for _, row := range rows(t, "internals/protocol.md", "### 8.2. Times and shares") {
 		value, ok := constants[row[0]]
 		if !ok {
 			t.Errorf("protocol.md names %s, and the transport has none", row[0])
@@ -53,7 +53,7 @@ func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 
 func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
 	var got, want []string
-	for _, row := range rows(t, "protocol.md", "## 5. Packets") {
+	for _, row := range rows(t, "internals/protocol.md", "## 5. Packets") {
 		got = append(got, row[0]+" "+strings.ReplaceAll(row[1], " ", ""))
 	}
 	for name, value := range constantsOf(t, wireFolder, "header.go") {
@@ -67,7 +67,7 @@ func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
 func TestFramesAndTheirSizesAreThoseOfTheCode(t *testing.T) {
 	constants := constantsOf(t, wireFolder, "*.go")
 	var got, want []string
-	for _, row := range rows(t, "protocol.md", "### 7.3. Frames") {
+	for _, row := range rows(t, "internals/protocol.md", "### 7.3. Frames") {
 		got = append(got, row[0]+" "+row[1]+" "+figure(t, row[3]))
 	}
 	walk(t, wireFolder, func(node ast.Node) {
@@ -90,11 +90,11 @@ func TestFramesAndTheirSizesAreThoseOfTheCode(t *testing.T) {
 
 func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 	minor := constantsOf(t, wireFolder, "version.go")["Minor"]
-	if this := fmt.Sprintf("This is version 1.%s. ", minor); !strings.Contains(read(t, "protocol.md"), this) {
+	if this := fmt.Sprintf("This is version 1.%s. ", minor); !strings.Contains(read(t, "internals/protocol.md"), this) {
 		t.Errorf("protocol.md does not say %q", this)
 	}
 	var got, want []string
-	for _, row := range rows(t, "protocol.md", "### 9.2. Features") {
+	for _, row := range rows(t, "internals/protocol.md", "### 9.2. Features") {
 		got = append(got, strings.Join(row[:3], ", "))
 	}
 	walk(t, wireFolder, func(node ast.Node) {
@@ -114,7 +114,7 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 // The document's argument about key separation must cover every derivation label in the code.
 func TestLabelsAreThoseOfTheCode(t *testing.T) {
 	var got, want []string
-	for _, row := range rows(t, "protocol.md", "## 10. Why no two keys are the same") {
+	for _, row := range rows(t, "internals/protocol.md", "## 10. Why no two keys are the same") {
 		got = append(got, row[0])
 	}
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
@@ -132,7 +132,7 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 
 // Comments refer to sections, as in "Protocol 4.2.". The two documents of the protocol share one numbering.
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
-	document := read(t, "protocol.md") + read(t, "delivery.md")
+	document := read(t, "internals/protocol.md") + read(t, "internals/delivery.md")
 	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
 	exists := make(map[string]bool)
 	for _, section := range sections {
@@ -145,7 +145,7 @@ func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"protocol.md", "delivery.md"} {
+	for _, name := range []string{"internals/protocol.md", "internals/delivery.md"} {
 		named(name, `(?:[^,]\s|\()[Ss]ections? (\d+(?:\.\d+)?)`) // a section after a comma belongs to an RFC
 	}
 	count := 0

@@ -48,7 +48,7 @@ var symptoms = map[string]string{
 func symptomRows(t *testing.T) []string {
 	t.Helper()
 	heads := regexp.MustCompile(`(?m)^\|.*\n\| ---.*\n`)
-	page, _, _ := strings.Cut(read(t, "troubleshooting.md"), codesHeading)
+	page, _, _ := strings.Cut(read(t, "reference/troubleshooting.md"), codesHeading)
 	return allMatches(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(page, ""))
 }
 

@@ -4,7 +4,7 @@
 //
 // A handler is a program or command line that starts once for each matching event. Handlers come only from the agent's
 // own settings, never from the network. [Spec] describes how to name a handler, [Event] describes its input and output,
-// and [Settings] describes its sandbox. docs/handlers.md is the guide for authors of handlers.
+// and [Settings] describes its sandbox. docs/reference/handlers.md is the guide for authors of handlers.
 //
 // The main type is [Runner]. [New] checks all programs and settings, tests the sandbox and reports all
 // problems at once. [Runner.Dispatch] queues an event for each matching handler and never waits for a run.

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
-const manualPage = "../docs/handlers.md"
+const manualPage = "../docs/reference/handlers.md"
 
 func TestManualListsTheVariables(t *testing.T) {
 	names := []string{clientVariable, agentVariable, membersVariable}

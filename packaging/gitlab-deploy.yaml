@@ -1,8 +1,8 @@
-# A job for GitLab CI that deploys each tag host by host, as in docs/deploy.md. Copy it into .gitlab-ci.yml. The
+# A job for GitLab CI that deploys each tag host by host, as in docs/guides/deploy.md. Copy it into .gitlab-ci.yml. The
 # runner or its image needs the program secgossip.
 #
 # Under "Settings", "CI/CD", "Variables", add SECGOSSIP_CLIENT: a client with the grant event:deploy alone, as
-# docs/people.md creates it. Make it masked and protected, and limit it to the environment production.
+# docs/guides/people.md creates it. Make it masked and protected, and limit it to the environment production.
 deploy:
   rules:
     - if: $CI_COMMIT_TAG

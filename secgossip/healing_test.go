@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// healingTime is the promise of docs/networks.md for up to 8 hosts in a good network.
+// healingTime is the promise of docs/guides/networks.md for up to 8 hosts in a good network.
 const healingTime = 10 * time.Second
 
 // timeHealing cuts a host off while the keeper changes its tags and a value. It returns the time from the end of the

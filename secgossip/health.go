@@ -36,7 +36,7 @@ func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 
 // Problem is a fault that an operator should fix. It has these fields and methods:
 //
-//	Code       string      stable name of the kind of problem, as listed in docs/troubleshooting.md
+//	Code       string      stable name of the kind of problem, as listed in docs/reference/troubleshooting.md
 //	Err        error       nil; only errors, such as a *home.Problem, have it
 //	Nodes      []string    affected hosts; empty for the whole cluster or only this host
 //	What       string      description

@@ -9,7 +9,7 @@ import (
 // Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of New, {2}
 // for the second argument, and so on.
 type Declaration struct {
-	Code     string // name for scripts and alerts, with a row in docs/troubleshooting.md; never change it
+	Code     string // name for scripts and alerts, with a row in docs/reference/troubleshooting.md; never change it
 	Severity Severity
 	Kind     Kind // default: Other
 	Text     string

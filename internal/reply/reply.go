@@ -42,7 +42,7 @@ const (
 )
 
 // IsExplanation reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. See section 5.7
-// of docs/delivery.md.
+// of docs/internals/delivery.md.
 func (k Kind) IsExplanation() bool { return k >= Running }
 
 func (k Kind) String() string {

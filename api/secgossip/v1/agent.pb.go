@@ -6651,7 +6651,7 @@ type Problem struct {
 	// The category: one of members, events, handlers, keys, certificates, network, disk, clock,
 	// security, other. Empty when the answering agent is older than this field.
 	Kind string `protobuf:"bytes,9,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The stable name of this kind of problem, as listed in docs/troubleshooting.md. Empty when the
+	// The stable name of this kind of problem, as listed in docs/reference/troubleshooting.md. Empty when the
 	// answering agent is older than this field.
 	Code          string `protobuf:"bytes,10,opt,name=code,proto3" json:"code,omitempty"`
 	unknownFields protoimpl.UnknownFields

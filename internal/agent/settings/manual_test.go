@@ -12,7 +12,7 @@ import (
 )
 
 func TestManualListsTheSettingsOfTheAgent(t *testing.T) {
-	const page, heading = "../../../docs/configuration.md", "## Settings"
+	const page, heading = "../../../docs/reference/configuration.md", "## Settings"
 	keys := new(Settings).keys()
 	pages.Compare(t, "settings", pages.FirstColumn(t, page, heading), namesOf(keys))
 	for _, row := range pages.Rows(t, page, heading) {
@@ -24,7 +24,7 @@ func TestManualListsTheSettingsOfTheAgent(t *testing.T) {
 }
 
 func TestManualListsTheSettingsOfAHandler(t *testing.T) {
-	const page, heading = "../../../docs/handlers.md", "## A handler with settings of its own"
+	const page, heading = "../../../docs/reference/handlers.md", "## A handler with settings of its own"
 	pages.Compare(t, "settings", pages.FirstColumn(t, page, heading), namesOf(handlerKeys(new(handler.Spec), nil)))
 	texts := map[string]string{
 		"timeout":     handler.DefaultTimeout.String(),

@@ -4,7 +4,7 @@
 // certificates. By default it works once, for one name, and for ten minutes. On the new host, `secgossip
 // enroll` generates keys, and an [Enrollee] connects to the keeper's gossip port. Both sides prove that they
 // know the invitation. The host then sends a [Request], and the keeper ([Serve]) returns an [Answer]. A
-// [Renewal] extends an existing identity. Section 12 of docs/protocol.md specifies the messages.
+// [Renewal] extends an existing identity. Section 12 of docs/internals/protocol.md specifies the messages.
 //
 // The package opens no sockets and signs no certificates. The caller provides the dial function, and package
 // issuer signs.

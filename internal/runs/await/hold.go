@@ -2,7 +2,7 @@
 //
 // The client sends a held query, which is a built-in query with the timeout outcome.HoldTimeout. Each host holds
 // (delays) its answer until its handlers have ended ([Holder]). The client asks again only if a host was silent, has
-// restarted, or cannot hold its answer ([Wait]). Section 5.6 of docs/delivery.md is the specification.
+// restarted, or cannot hold its answer ([Wait]). Section 5.6 of docs/internals/delivery.md is the specification.
 package await
 
 import (

@@ -2,7 +2,7 @@
 //
 // Older nodes reject a query with an unknown field. The options of these queries therefore travel in fields that have
 // another purpose, such as the timeout. This package gives the options names, for clients and for hosts. Section 5.6
-// of docs/delivery.md is the specification.
+// of docs/internals/delivery.md is the specification.
 package question
 
 import (

@@ -1,6 +1,7 @@
 // Package arch tests the source tree itself: the order of layers, and the rules that security depends on.
 //
-// The order of layers is the table in docs/architecture.md. The other rules for imports are in layout_test.go.
+// The order of layers is the table in docs/internals/architecture.md. The other rules for imports are in
+// layout_test.go.
 package arch
 
 import (

@@ -12,7 +12,7 @@ import (
 )
 
 // layersPage has a table of folders. Imports lead downwards in that table.
-const layersPage = "docs/architecture.md"
+const layersPage = "docs/internals/architecture.md"
 
 // layers maps a folder to its row in the table of layersPage.
 type layers map[string]int

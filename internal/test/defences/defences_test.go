@@ -1,5 +1,5 @@
-// Package defences is a mutation test for the defences in docs/threats.md. `make defences` removes one defence at a
-// time from a copy of the source, and verifies that a test then fails. The source tree is never changed.
+// Package defences is a mutation test for the defences in docs/internals/threats.md. `make defences` removes one
+// defence at a time from a copy of the source, and verifies that a test then fails. The source tree is never changed.
 package defences
 
 import (
@@ -61,7 +61,7 @@ func chooseRemovals(t *testing.T) (chosen []removal) {
 	for id := range strings.FieldsSeq(strings.ReplaceAll(*ids, ",", " ")) {
 		ofID := slices.DeleteFunc(slices.Clone(removals), func(r removal) bool { return r.id != id })
 		if len(ofID) == 0 {
-			t.Fatalf("-ids names %q, want an id from docs/threats.md", id)
+			t.Fatalf("-ids names %q, want an id from docs/internals/threats.md", id)
 		}
 		chosen = append(chosen, ofID...)
 	}

@@ -2,7 +2,7 @@ package defences
 
 import "slices"
 
-// A removal is a change to the source that disables the defence against one threat of docs/threats.md.
+// A removal is a change to the source that disables the defence against one threat of docs/internals/threats.md.
 type removal struct {
 	id       string
 	effect   string // the behavior without the defence

@@ -232,7 +232,7 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
 	h.run(t, "README.md", nil)
-	h.runSections(t, "docs/deploy.md", nil, "Set up each host", "Deploy")
+	h.runSections(t, "docs/guides/deploy.md", nil, "Set up each host", "Deploy")
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		h[name].Await(name+" has the release", func() (string, bool) {
 			got, _ := h[name].Run("readlink", "/srv/app/current")
@@ -258,9 +258,9 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
 	h["ci"] = h["laptop"] // a CI job needs only the program and its secret
 	h.runQuickStart(t)
-	h.run(t, "docs/people.md", nil)
+	h.run(t, "docs/guides/people.md", nil)
 	h.runWorkflow(t)
-	h.run(t, "docs/stolen.md", map[string]func(){
+	h.run(t, "docs/guides/stolen.md", map[string]func(){
 		"A host": func() {
 			if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/.config/secgossip members"); err == nil {
 				t.Errorf("the client of a stolen laptop still gets: %s", out)
@@ -278,8 +278,8 @@ func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
 	// The section "An administrator leaves" links to these procedures.
-	h.runSections(t, "docs/stolen.md", nil, "A laptop or a CI secret", "A keeper")
-	h.runSections(t, "docs/root.md", []string{"web-2"}, "Stolen, or near its end")
+	h.runSections(t, "docs/guides/stolen.md", nil, "A laptop or a CI secret", "A keeper")
+	h.runSections(t, "docs/guides/root.md", []string{"web-2"}, "Stolen, or near its end")
 	h.awaitMembers("web-2", "web-2", "web-3")
 	if out, err := h["web-2"].Run("sh", "-c", "cd; secgossip pki issue node x --role keeper --root-file web-1.backup --passphrase-file root.pass --out x"); err == nil {
 		t.Errorf("the old backup still makes a keeper: %s", out)
@@ -296,28 +296,28 @@ func TestProceduresOfTheManual(t *testing.T) {
 		h[name].Write("etc/systemd/system/app.service", "[Service]\nExecStart=/bin/sh -c 'date >> /var/lib/app-starts; exec sleep infinity'\n", 0o644)
 		h[name].MustRun("systemctl", "daemon-reload")
 	}
-	h.run(t, "docs/restart.md", nil)
+	h.run(t, "docs/guides/restart.md", nil)
 	for _, name := range []string{"web-2", "web-3"} {
 		h[name].Await("the restart of the service", func() (string, bool) {
 			got, err := h[name].Run("cat", "/var/lib/app-starts")
 			return got, err == nil
 		})
 	}
-	h.runSections(t, "docs/handlers.md", nil, "Queries")
-	h.run(t, "docs/api.md", nil)
+	h.runSections(t, "docs/reference/handlers.md", nil, "Queries")
+	h.run(t, "docs/reference/api.md", nil)
 
-	h.run(t, "docs/add-host.md", nil)
+	h.run(t, "docs/guides/add-host.md", nil)
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3", "web-4")
-	h.runSections(t, "docs/deploy.md", []string{"web-4"}, "Set up each host", "A new host")
-	h.run(t, "docs/remove-host.md", nil)
+	h.runSections(t, "docs/guides/deploy.md", []string{"web-4"}, "Set up each host", "A new host")
+	h.run(t, "docs/guides/remove-host.md", nil)
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/certificates.md", nil)
+	h.run(t, "docs/guides/certificates.md", nil)
 	h.awaitMembers("web-2", "web-1", "web-2", "web-3")
-	h.run(t, "docs/backup.md", map[string]func(){
+	h.run(t, "docs/guides/backup.md", map[string]func(){
 		"Restore a host": func() { loseDisk(h["web-1"]) },
 	})
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/keepers.md", map[string]func(){
+	h.run(t, "docs/guides/keepers.md", map[string]func(){
 		"Replace a lost keeper": func() {
 			h.awaitMembers("web-1", "web-1", "web-2", "web-3")
 			h.takeBackup("web-2")
@@ -325,10 +325,10 @@ func TestProceduresOfTheManual(t *testing.T) {
 		},
 	})
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/root.md", map[string]func(){
+	h.run(t, "docs/guides/root.md", map[string]func(){
 		"Replace a lost root key": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
 	})
 	h.awaitMembers("web-1", "web-1", "web-2")
-	h.run(t, "docs/upgrade.md", nil)
+	h.run(t, "docs/guides/upgrade.md", nil)
 	h.awaitMembers("web-1", "web-1", "web-2") // now under the new root key
 }

@@ -40,7 +40,7 @@ func pasteByMistake(t *testing.T, m *machine.Machine, mistake, script string) {
 func TestNagiosCheckUsesTheExitCodesOfNagios(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2")
 	m := h["web-1"]
-	h.runSections(t, "docs/monitoring.md", nil, "Nagios and Icinga")
+	h.runSections(t, "docs/guides/monitoring.md", nil, "Nagios and Icinga")
 	expect := func(code, firstWords string) {
 		m.Await("the exit code "+code+" and "+firstWords, func() (string, bool) {
 			out := m.MustRun("sh", "-c", `out=$(check_secgossip); echo "$? $out"`)

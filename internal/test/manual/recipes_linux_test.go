@@ -129,17 +129,17 @@ func (h hosts) bootCloud(t *testing.T, m *machine.Machine) string {
 	return name
 }
 
-// blockAfter returns the first code block after text in docs/recipes.md.
+// blockAfter returns the first code block after text in docs/guides/recipes.md.
 func blockAfter(t testing.TB, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../docs/guides/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, found := strings.Cut(string(page), text)
 	block := fence.FindStringSubmatch(rest)
 	if !found || len(block) < 3 || block[2] == "" {
-		t.Fatalf("docs/recipes.md has no block behind %s", text)
+		t.Fatalf("docs/guides/recipes.md has no block behind %s", text)
 	}
 	return block[2]
 }

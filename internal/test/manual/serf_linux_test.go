@@ -28,7 +28,7 @@ var serfHandlers = map[string]string{
 	"remove": "#!/bin/sh\ncut -f 1 >> /srv/removed\n",
 }
 
-// A real Serf cluster migrates as docs/serf.md describes. After every step on every host, a deploy event runs
+// A real Serf cluster migrates as docs/guides/serf.md describes. After every step on every host, a deploy event runs
 // exactly once on each host. No host is removed from the load balancer before its agent restarts.
 func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2")
@@ -69,7 +69,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 			})
 		}
 	}
-	const page = "docs/serf.md"
+	const page = "docs/guides/serf.md"
 	restarted := false
 	for _, s := range stepsOf(t, page) {
 		for _, name := range s.hosts {

@@ -20,7 +20,11 @@ func TestEachExcuseQuotesTheManual(t *testing.T) {
 		t.Errorf("got %d excuses with a page and a quote, want %d", len(quotes), want)
 	}
 	for _, quote := range quotes {
-		page, err := os.ReadFile(filepath.Join("../../../docs", quote[1]))
+		paths, _ := filepath.Glob("../../../docs/*/" + quote[1]) // the pattern is valid
+		if len(paths) != 1 {
+			t.Fatalf("got the pages %q, want one %s", paths, quote[1])
+		}
+		page, err := os.ReadFile(paths[0])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// These are the healing times of docs/networks.md.
+// These are the healing times of docs/guides/networks.md.
 const (
 	goodHealingTime  = 10 * time.Second
 	roughHealingTime = 30 * time.Second // with NAT, loss or slow links

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// countRoundTrips checks the table of round trips in docs/performance.md. The cluster has one host, so that only the
-// client's link has a delay.
+// countRoundTrips checks the table of round trips in docs/reference/performance.md. The cluster has one host, so that
+// only the client's link has a delay.
 func (s *step) countRoundTrips() {
 	const roundTrip = 300 * time.Millisecond
 	s.foundCluster(plainTraits(1, 1))

@@ -52,8 +52,8 @@ func (s *step) switchOffOneOf(hosts []*host) *host {
 	return h
 }
 
-// loseFirstKeeper destroys the first keeper, and issues its name to a new host, as in docs/keepers.md. All hosts and
-// clients must keep working.
+// loseFirstKeeper destroys the first keeper, and issues its name to a new host, as in docs/guides/keepers.md. All hosts
+// and clients must keep working.
 func (s *step) loseFirstKeeper() {
 	lost, helper := s.members[0], pick(s, s.members[1:]...)
 	s.carryRootKey(helper.machine)
@@ -74,8 +74,8 @@ func (s *step) loseFirstKeeper() {
 	lost.startAgent()
 }
 
-// signTrustList treats the first keeper as stolen while another host is off, as in docs/stolen.md. The stolen keeper
-// keeps running.
+// signTrustList treats the first keeper as stolen while another host is off, as in docs/guides/stolen.md. The stolen
+// keeper keeps running.
 func (s *step) signTrustList() {
 	stolen, next := s.members[0], s.pickSuccessor()
 	if next == nil {
@@ -109,7 +109,8 @@ func (s *step) signTrustList() {
 	s.admin, s.ci = s.enrollClient("new-admin", "admin"), nil
 }
 
-// replaceRootKey runs `pki rotate` while a host is off, as in docs/root.md. That host must follow when it returns.
+// replaceRootKey runs `pki rotate` while a host is off, as in docs/guides/root.md. That host must follow when it
+// returns.
 func (s *step) replaceRootKey() {
 	first, others := s.members[0], s.membersWhere(func(h *host) bool { return !h.isKeeper })
 	args := withRootKey("pki", "rotate", "--create-passphrase-file", "/new.pass")

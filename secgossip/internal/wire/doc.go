@@ -1,4 +1,4 @@
-// Package wire encodes and parses the messages of the protocol, which docs/protocol.md specifies. It uses no
+// Package wire encodes and parses the messages of the protocol, which docs/internals/protocol.md specifies. It uses no
 // clock, socket or key of its own.
 //
 // A datagram consists of an encrypted Header and a padded payload, whose format depends on the PacketType. A

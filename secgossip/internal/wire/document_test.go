@@ -19,7 +19,7 @@ import (
 	"unicode/utf8"
 )
 
-// This file verifies the vectors using only the rules in docs/protocol.md, to show that the document is
+// This file verifies the vectors using only the rules in docs/internals/protocol.md, to show that the document is
 // complete. It must not import any package of this module.
 
 // errRefused is the panic value for a violated rule.

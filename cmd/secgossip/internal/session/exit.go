@@ -20,7 +20,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// The exit codes. A test compares them with the list in docs/commands.md.
+// The exit codes. A test compares them with the list in docs/reference/commands.md.
 const (
 	ExitDone        = 0
 	ExitFailed      = 1

@@ -123,12 +123,12 @@ func TestAgentErrorsArePrintedWithoutTheirCode(t *testing.T) {
 }
 
 // commandsPage is the documentation page that lists the exit codes.
-const commandsPage = "../../../../docs/commands.md"
+const commandsPage = "../../../../docs/reference/commands.md"
 
 func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
 	text, err := os.ReadFile(commandsPage)
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("docs/commands.md is not there")
+		t.Skip("docs/reference/commands.md is not there")
 	}
 	if err != nil {
 		t.Fatal(err)
