@@ -170,3 +170,20 @@ func TestMalformedEnrollmentListIsRefused(t *testing.T) {
 		t.Errorf("known are %q (%v)", l.describeEnrollments(i), err)
 	}
 }
+
+// Only such a client may use the reserved revocations, so an older secret of an attacker must not count.
+func TestOnlyAClientFromACommandOfTheLastHourIsRecent(t *testing.T) {
+	l := newLab(t, "admin")
+	issued := func(name pki.Name, age time.Duration) enrollments.Enrollment {
+		begin := l.now.Add(-age - pki.Backdate).Unix()
+		return enrollments.Enrollment{
+			Kind: pki.KindClient, Name: name, Key: [32]byte{name[0]}, FirstBegin: begin, Begin: begin, End: begin + 86400,
+		}
+	}
+	i := l.start()
+	i.enrollmentBook.Add(l.now, issued("elsewhere", 0))
+	_, recent := i.ImportIssued(enrollments.List{issued("old", 61*time.Minute), issued("rescue", 59*time.Minute)})
+	if got := recent.Names(); !slices.Equal(got, []string{"rescue"}) {
+		t.Errorf("got %q, want only rescue", got)
+	}
+}

@@ -3,9 +3,11 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -121,4 +123,22 @@ func (s *step) replaceRootKey() {
 	r := first.runCommand("", args...)
 	s.sayf("%s replaces the root key: %v", first.name, r)
 	s.expectf("the root key is replaced", r.code == 0, "got %v", r)
+}
+
+// replaceRootKeyWithoutKeeper skips a stopped keeper. The command and that keeper must name the repair.
+func (s *step) replaceRootKeyWithoutKeeper() {
+	s.foundCluster(plainTraits(2, 2))
+	first, away := s.members[0], s.members[1]
+	s.carryRootKey(first.machine)
+	away.stopAgent(syscall.SIGINT)
+	r := first.runCommand("",
+		withRootKey("pki", "rotate", "--create-passphrase-file", "/new.pass", "--without", away.name)...)
+	s.expectf("the root key is replaced", r.code == 0 && strings.Contains(r.stderr, "pki issue node"), "got %v", r)
+	away.startAgent()
+	s.awaitPromise("status is true", recoveryTime, func() error {
+		if report, r := s.askStatus(first); !report.hasWarning(first, away, "was absent when the root key") {
+			return fmt.Errorf("status lacks the keeper that has missed the root key: %v", r)
+		}
+		return nil
+	})
 }
