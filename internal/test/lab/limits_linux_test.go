@@ -121,7 +121,8 @@ func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 	n.Prefix = inShell("cd " + t.TempDir() + " && ulimit -c unlimited && export GOTRACEBACK=crash")
 	control := exec.CommandContext(t.Context(), "sh", append(n.Prefix[1:], "sh", "-c", "kill -ABRT $$")...)
 	if err := control.Run(); err == nil || !strings.Contains(err.Error(), coreDumpedText) {
-		missing.Skipf(t, "no process leaves a core here: %v", err)
+		// memguard has set the hard limit of this process to 0, and only root can raise it.
+		missing.SkipPrivilegedf(t, "no process leaves a core here: %v", err)
 	}
 	for _, signal := range []syscall.Signal{syscall.SIGSEGV, syscall.SIGABRT} {
 		if err := l.Start(t.Context(), n); err != nil {
