@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -191,61 +190,6 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 		time.Sleep(2 * events.MissingAfter)
 		if got := b.node.events.Counters()["events_refused"]; got != 1 || len(lines(log, "events missing")) != 0 {
 			t.Errorf("b refused %d events and logged %q, want one and nothing", got, lines(log, "events missing"))
-		}
-	})
-}
-
-// A stream of events from local clients must not delay the retry of events from members.
-func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b := c.host("a").start(), c.host("b").start()
-		b.join(a)
-		c.settle()
-		client := c.client("memo", "event:*")
-		full := b.state + ".full"
-		if err := os.Rename(b.state, full); err != nil {
-			t.Fatal(err)
-		}
-		if err := client.fire(a, "deploy", "while the disk of b is full"); err != nil {
-			t.Fatal(err)
-		}
-		c.settle()
-		if err := os.Rename(full, b.state); err != nil {
-			t.Fatal(err)
-		}
-		for i := range 20 {
-			for _, err := range b.node.FireAll([][]byte{client.sign("tick", fmt.Sprint(i))}, client.publicKey()) {
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
-			time.Sleep(500 * time.Millisecond)
-		}
-		if got := b.observations.names(); !slices.Contains(got, "deploy:while the disk of b is full") {
-			t.Errorf("ten seconds after its disk had room b has delivered %q, want the event of a too", got)
-		}
-	})
-}
-
-func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
-	skipIfShort(t)
-	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, log := c.host("a").start(), c.host("b"), new(logBuffer)
-		b.settings = func(config *Config) { config.Logger = slog.New(slog.NewTextHandler(log, nil)) }
-		b.start().join(a)
-		c.settle()
-		if err := os.Rename(b.state, b.state+".full"); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.client("memo", "event:*").fire(a, "deploy", ""); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
-		if got := lines(log, "expired before they could be written", "count=1"); len(got) != 1 {
-			t.Errorf("the log shows %q, want that one event has expired", got)
-		}
-		if err := os.Rename(b.state+".full", b.state); err != nil {
-			t.Fatal(err)
 		}
 	})
 }

@@ -2,9 +2,11 @@ package secgossip
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -259,5 +261,56 @@ func TestKeeperThatCannotWritePassesAValueToAnotherKeeper(t *testing.T) {
 		client.setValue(a, "deploy", "v1")
 		c.settle()
 		c.wantValues("after the rollback", "deploy=v1", a, b)
+	})
+}
+
+func (h *host) fillEventLog(t *testing.T) (space func()) {
+	logs := must(filepath.Glob(filepath.Join(h.state, "events-*.log")))(t)
+	return fillDisk(t, logs[len(logs)-1])
+}
+
+// A stream of events from local clients must not delay the retry of events from members.
+func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a").start(), c.host("b").start()
+		b.join(a)
+		c.settle()
+		client := c.client("memo", "event:*")
+		space := b.fillEventLog(t)
+		if err := client.fire(a, "deploy", "while the disk of b is full"); err != nil {
+			t.Fatal(err)
+		}
+		c.settle()
+		space()
+		for i := range 20 {
+			for _, err := range b.node.FireAll([][]byte{client.sign("tick", fmt.Sprint(i))}, client.publicKey()) {
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+		if got := b.observations.names(); !slices.Contains(got, "deploy:while the disk of b is full") {
+			t.Errorf("ten seconds after its disk had room b has delivered %q, want the event of a too", got)
+		}
+	})
+}
+
+func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, log := c.host("a").start(), c.host("b"), new(logBuffer)
+		b.settings = func(config *Config) { config.Logger = slog.New(slog.NewTextHandler(log, nil)) }
+		b.start().join(a)
+		c.settle()
+		space := b.fillEventLog(t)
+		if err := c.client("memo", "event:*").fire(a, "deploy", ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
+		if got := lines(log, "expired before they could be written", "count=1"); len(got) != 1 {
+			t.Errorf("the log shows %q, want that one event has expired", got)
+		}
+		space()
 	})
 }
