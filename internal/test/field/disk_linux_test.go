@@ -196,12 +196,12 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 		return nil
 	})
 	f.awaitLogLine(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
-	// b refuses events that it cannot store. Events that other members accept reach b later.
-	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", "nobody hears this")
+	// b refuses an event whose payload needs a new file. Small events fit into the space that its log has reserved.
+	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", strings.Repeat("x", 2000))
 	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
 		t.Errorf("event: got %v, want exit code 1 and the reason", err)
 	}
-	f.fire(a, "while the disk is full")
+	f.fire(b, "while the disk is full")
 	empty()
 	f.checkEventsArrive("with space")
 	f.checkEventsArrive("in order", a) // ends the warning if b has run the stored event late
