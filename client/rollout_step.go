@@ -59,6 +59,7 @@ func (r *rollout) noteResult(event stepEvent, result judgedResult, begun time.Ti
 	if !slices.Contains(event.nodes, result.node) {
 		return
 	}
+	result.state = verdict.OfStep(result.state, answer)
 	host := RolloutHost{
 		HostResult: result.toHostResult(), Verdict: verdict.OfState(result.state), EventID: event.ID,
 		Duration: time.Since(begun),

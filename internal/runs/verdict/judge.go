@@ -33,6 +33,15 @@ func OfEvent(o outcome.Outcome) Host {
 	return OfState(Done)
 }
 
+// OfStep judges the state of a host in a rollout. before is its answer from before the step, or nil. If a host with a
+// handler has no record of its step, the result is unknown, because the host may have been restored from a backup.
+func OfStep(state State, before *secgossipv1.ValueProgress) State {
+	if state == NoHandler && before.GetRollout().GetHasEventHandler() {
+		return Received
+	}
+	return state
+}
+
 // OfPastRun judges an entry in the history of a name.
 func OfPastRun(run *secgossipv1.PastRun) Host {
 	host := OfState(Done)

@@ -4,7 +4,6 @@ package sim
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,21 +40,11 @@ func (w *world) awaitHealing() {
 	begun, limit := time.Now(), w.healingTime()
 	isOld := func(h *host) bool { return h.excuseOutsider(begun) == "" }
 	w.awaitPromise("the cluster heals in time", limit, func() error {
-		err := w.verifyAgreement(w.membersWhere(isOld))
-		isSameCase := time.Since(begun) >= limit && w.admin.hadTrouble(wrongClock, begun.Add(-time.Minute))
-		if errors.Is(err, errEpochsDiffer) && w.isKnownFailure("rotation-with-slow-clocks", isSameCase) {
-			w.awaitPromise("one epoch is in use", recoveryTime-limit, func() error {
-				return w.verifyAgreement(w.membersWhere(isOld))
-			})
-			return nil
-		}
-		return err
+		return w.verifyAgreement(w.membersWhere(isOld))
 	})
 	w.tally.Healings[limit] = append(w.tally.Healings[limit], time.Since(begun))
 	w.logf("the cluster has healed after %v", time.Since(begun))
 }
-
-var errEpochsDiffer = errors.New("the epochs differ")
 
 // verifyAgreement returns an error unless the hosts agree on each other, their tags, the epoch in use, the stored
 // values and the revocations. Its commands only read the state of their agent, so they do not help the cluster to heal.
@@ -64,13 +53,11 @@ func (w *world) verifyAgreement(hosts []*host) error {
 		return err
 	}
 	w.noteEvictionWarnings()
-	if err := verifySame(hosts, "epoch", func(h *host) (epoch, error) {
-		_, primary := h.listEpochs()
-		return primary, nil
-	}); err != nil {
-		return fmt.Errorf("%w: %w", errEpochsDiffer, err)
-	}
 	return cmp.Or(
+		verifySame(hosts, "epoch", func(h *host) (epoch, error) {
+			_, primary := h.listEpochs()
+			return primary, nil
+		}),
 		verifySame(hosts, "revocations", (*host).listRevocations),
 		verifySame(hosts, "values", func(h *host) (map[string]string, error) {
 			texts, err := h.listValues()

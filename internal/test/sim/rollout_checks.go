@@ -13,11 +13,7 @@ import (
 // fault may stop the rollout, and each healthy host must have run the release once.
 func (w *world) checkRollout(r *release) {
 	e := r.client.excuseCommand(r.agent, r.arguments()[0], r.result)
-	isSkipped := func(run *releaseRun) bool {
-		wasWipedEarly := run.host.hadTrouble(wiped, run.startedAt) && r.reportedState(run.host) == stateNoHandler
-		return r.isStep(run) && !r.hasRun(run.host, stateDone) &&
-			!w.isKnownFailure("restore-as-a-step-begins", wasWipedEarly)
-	}
+	isSkipped := func(run *releaseRun) bool { return r.isStep(run) && !r.hasRun(run.host, stateDone) }
 	isComplete := !r.report.Stopped && len(r.report.Hosts) > 0 && (r.result.code == 0 || r.result.code == exitSilent)
 	if isComplete {
 		w.expectf(rolloutsEndRight, !slices.ContainsFunc(r.runs, isSkipped), "a step has not succeeded: %v", r.result)

@@ -14,14 +14,12 @@ import (
 type tally struct {
 	Applied, Excused map[string]int                    // by check
 	Needed           map[excuse]int                    // how often a check would have failed without the excuse
-	Known            map[string]int                    // by the story of the known failure
 	Healings         map[time.Duration][]time.Duration // the measured times for each promised time
 }
 
 func newTally() tally {
 	return tally{
-		make(map[string]int), make(map[string]int), make(map[excuse]int), make(map[string]int),
-		make(map[time.Duration][]time.Duration),
+		make(map[string]int), make(map[string]int), make(map[excuse]int), make(map[time.Duration][]time.Duration),
 	}
 }
 
@@ -29,7 +27,6 @@ func (t tally) addTally(other tally) {
 	addCounts(t.Applied, other.Applied)
 	addCounts(t.Excused, other.Excused)
 	addCounts(t.Needed, other.Needed)
-	addCounts(t.Known, other.Known)
 	for limit, times := range other.Healings {
 		t.Healings[limit] = append(t.Healings[limit], times...)
 	}
@@ -49,9 +46,6 @@ func (t tally) printTally() {
 	fmt.Println("\n  needed  excuse")
 	for _, e := range slices.Sorted(maps.Keys(t.Needed)) {
 		fmt.Printf("%8d  %s\n", t.Needed[e], e)
-	}
-	for _, failure := range slices.Sorted(maps.Keys(t.Known)) {
-		fmt.Printf("%8d  known failure, as in the story %s\n", t.Known[failure], failure)
 	}
 	fmt.Println("\nhealings  limit  median  90th percentile  maximum")
 	for _, limit := range slices.Sorted(maps.Keys(t.Healings)) {

@@ -200,11 +200,21 @@ func (l *Ledger) noteRevokedEpochLocked(s *Statement, now time.Time) {
 // If all clocks were ahead, the primary epoch may be dated in the future. It then counts as created now,
 // because otherwise no epoch could replace it.
 func (l *Ledger) isTooOldLocked(s *Statement, now time.Time) bool {
-	inUse := l.file.Keyring().Primary().Created
-	if inUse.After(now) {
-		inUse = now
-	}
-	return s.IssuedAt.Before(inUse.Add(-MaxPartitionDuration))
+	return isTooOld(s.IssuedAt, l.file.Keyring().Primary().Created, now)
+}
+
+func isTooOld(issuedAt, inUse, now time.Time) bool {
+	return min(inUse.Sub(issuedAt), now.Sub(issuedAt)) > MaxPartitionDuration
+}
+
+// isBackdated reports whether members with an earlier stored epoch reject this epoch as too old. That happens if all
+// clocks were behind at its creation.
+func (l *Ledger) isBackdated(number uint64, now time.Time) bool {
+	ring := l.file.Keyring()
+	epoch, isStored := ring.Get(number)
+	return isStored && slices.ContainsFunc(ring.List(), func(earlier keyring.EpochInfo) bool {
+		return earlier.Number < number && isTooOld(epoch.Created, earlier.Created, now)
+	})
 }
 
 // HighestRevokedKeeperEpoch returns the highest epoch number seen from a revoked keeper. The next epoch must have a
