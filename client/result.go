@@ -1,6 +1,9 @@
 package client
 
-import "github.com/secgossip/secgossip/internal/runs/verdict"
+import (
+	"github.com/secgossip/secgossip/internal/private"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
 
 // HostResult is the result of an event on one host.
 type HostResult struct {
@@ -26,13 +29,8 @@ const (
 // IsOK reports whether the host has finished the event without a failure. A host without a handler counts as finished.
 func (r HostResult) IsOK() bool { return r.State == StateDone || r.State == StateNoHandler }
 
-// Verdict is the judgement on a host that all commands share. It has these fields:
-//
-//	State          the exact state; its numbers may change between releases
-//	Label  string  "done", "failed", "running", "out of sync" or another word of the JSON field "verdict"
-//	Text   string  for a value, the input of the active or the latest run
-//	Reason string  why that run has failed or will not happen, if that is known
-type Verdict = verdict.Host
+// verdictPart holds the exact judgement on a host, from which the commands take their words and exit codes.
+type verdictPart = private.Part[verdict.Host]
 
 // judgedResult is a HostResult with its exact state.
 type judgedResult struct {

@@ -37,7 +37,7 @@ func TestOnlyALaterTextOvertakesARollout(t *testing.T) {
 			}},
 		}
 		if c.isDone {
-			r.hosts = map[string]RolloutHost{"a": {EventID: "1", Verdict: verdict.OfState(verdict.Done)}}
+			r.hosts = map[string]RolloutHost{"a": RolloutHost{EventID: "1"}.withState(verdict.Done)}
 		}
 		if err := r.checkOrder(); errors.Is(err, ErrRolloutOvertaken) != c.isOvertaken {
 			t.Errorf("%s: got %v, want overtaken: %t", name, err, c.isOvertaken)

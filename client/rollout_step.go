@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 
@@ -61,18 +62,17 @@ func (r *rollout) noteResult(event stepEvent, result judgedResult, begun time.Ti
 	}
 	result.state = verdict.OfStep(result.state, answer)
 	host := RolloutHost{
-		HostResult: result.toHostResult(), Verdict: verdict.OfState(result.state), EventID: event.ID,
-		Duration: time.Since(begun),
-		IsOlder:  result.state == verdict.Done && answer != nil && answer.GetRollout() == nil,
-	}
+		HostResult: result.toHostResult(), EventID: event.ID, Duration: time.Since(begun),
+		IsOlder: result.state == verdict.Done && answer != nil && answer.GetRollout() == nil,
+	}.withState(result.state)
 	if r.hosts[host.Node] = host; host.State != before.State && r.options.OnChange != nil {
 		r.options.OnChange(host)
 	}
 }
 
 func (r *rollout) notify(node string, notice Notice) {
-	if r.options.OnNotice != nil {
-		r.options.OnNotice(node, notice)
+	if onNotice := private.Get(r.options).OnNotice; onNotice != nil {
+		onNotice(node, notice)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -59,8 +60,7 @@ type HostProgress struct {
 	// MayHaveNotes is true for the state "done", unless the host has reported that its runs have no notes.
 	MayHaveNotes bool
 
-	// Verdict also considers later events. If such an event has run another text or has failed, State stays "done".
-	Verdict Verdict
+	verdictPart
 }
 
 // Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.
@@ -197,15 +197,18 @@ func sortProgress(hosts map[string]HostProgress) []HostProgress {
 
 // progressInState returns the entry for a host that has not answered.
 func progressInState(node string, state verdict.State) HostProgress {
-	return HostProgress{Node: node, State: state.Word(), Verdict: verdict.OfState(state)}
+	host := HostProgress{Node: node, State: state.Word()}
+	*private.Edit(&host) = verdict.OfState(state)
+	return host
 }
 
 func newHostProgress(node string, p *secgossipv1.ValueProgress, value *secgossipv1.Value) HostProgress {
 	judged := verdict.OfValue(p, value)
 	host := HostProgress{
-		Node: node, State: judged.State.Word(), Verdict: judged, Text: p.GetCompletedText(), ValueID: p.GetId(),
+		Node: node, State: judged.State.Word(), Text: p.GetCompletedText(), ValueID: p.GetId(),
 		Failure: p.GetFailure(), FailedText: p.GetFailedText(),
 	}
+	*private.Edit(&host) = judged
 	if judged.State != verdict.OtherValue {
 		host.Reason, host.MayHaveNotes = p.GetReason(), host.State == StateDone && !p.GetNoNotes()
 		if p.GetNextRun() != nil {

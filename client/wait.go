@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -35,8 +36,15 @@ type WaitOptions struct {
 	// OnNotice, if not nil, is called on the calling goroutine with each Notice about a host.
 	OnNotice func(node string, notice Notice)
 
+	waitPart
+}
+
+type waitPart = private.Part[commandWait]
+
+// commandWait holds the options of a wait that only the commands set.
+type commandWait struct {
 	// OnVerdict, if not nil, is called before OnChange, and also if only the verdict of a host changes.
-	OnVerdict func(node string, v Verdict)
+	OnVerdict func(node string, state verdict.State)
 
 	// Reconnect makes a client with one agent call that agent again after a lost connection, until Limit has passed.
 	Reconnect bool
@@ -53,9 +61,6 @@ const (
 	// NoNotes means that the runs have succeeded without notes, such as a write that the sandbox has refused. Older
 	// hosts never report that.
 	NoNotes
-
-	// NoKeeper means that SetRolling waits for a keeper before its first step. The notice names no host.
-	NoKeeper
 )
 
 // Wait waits until the handlers of all target hosts have finished an event from Fire, but at most 5 minutes. It
@@ -73,16 +78,16 @@ func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 // WaitWith is like Wait, with options. If the event has only an ID, it waits for the handlers of all live hosts.
 func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions) ([]HostResult, error) {
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
-	hosts := make(map[string]HostResult)
+	hosts, command := make(map[string]HostResult), private.Get(options)
 	w := &eventWait{
 		conversation: &conversation{client: c}, event: event, deadline: time.Now().Add(limit),
 		skipsHandlers: options.SkipHandlers, onNotice: options.OnNotice,
-		canReconnect: options.Reconnect || c.failover != nil, awaitsRejoin: c.failover == nil,
+		canReconnect: command.Reconnect || c.failover != nil, awaitsRejoin: c.failover == nil,
 	}
 	w.onResult = func(result judgedResult) {
 		before, host := hosts[result.node], result.toHostResult()
-		if hosts[host.Node] = host; options.OnVerdict != nil {
-			options.OnVerdict(host.Node, verdict.OfState(result.state))
+		if hosts[host.Node] = host; command.OnVerdict != nil {
+			command.OnVerdict(host.Node, result.state)
 		}
 		if host.State != before.State && options.OnChange != nil {
 			options.OnChange(host)

@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -128,9 +129,9 @@ func (w *valueWait) isPresent(listed *secgossipv1.ListValuesResponse) bool {
 }
 
 // isBusy reports whether the state of the host will change soon.
-func (h HostProgress) isBusy() bool { return h.Verdict.State.IsPending() }
+func (h HostProgress) isBusy() bool { return private.Get(h).State.IsPending() }
 
-func (h HostProgress) isOff() bool { return h.Verdict.State == verdict.Off }
+func (h HostProgress) isOff() bool { return private.Get(h).State == verdict.Off }
 
 // Pending implements await.Tracker.
 func (w *valueWait) Pending() (names []string) {
@@ -151,7 +152,7 @@ func (w *valueWait) NoteReply(r Reply) bool {
 		w.hosts[r.Node] = progressInState(r.Node, verdict.Running)
 	case isValid:
 		host := newHostProgress(r.Node, answer, w.value)
-		if w.hosts[r.Node] = host; verdict.Set.Exit(host.Verdict.State) == verdict.Failure {
+		if w.hosts[r.Node] = host; verdict.Set.Exit(private.Get(host).State) == verdict.Failure {
 			w.failures[r.Node], w.firstFailureAt = host, cmp.Or(w.firstFailureAt, time.Now())
 		} else if !host.isBusy() {
 			delete(w.failures, r.Node)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
@@ -50,10 +51,15 @@ type ValueProgress struct {
 	LastFailure string
 	FailedText  []byte
 
-	// IsActive reports whether a run for a value or an event of this name is active, or a retry of the value is queued.
-	// ActiveText holds the first 512 bytes of its input.
-	IsActive   bool
-	ActiveText []byte
+	progressPart
+}
+
+type progressPart = private.Part[runningInput]
+
+// runningInput describes the active run for a value or an event of one name. A queued retry of the value counts too.
+type runningInput struct {
+	IsActive bool
+	Text     []byte // the first 512 bytes
 }
 
 // valueSchedule holds the current values of a Runner.
@@ -87,11 +93,11 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 		p, wanted := w.values.Progress(value.Name), w.identifyValue(value)
 		sum.Handlers++
 		if p.IsBusy && p.Failure != "" && p.CurrentValue == wanted && w.currentProblem() == "" {
-			sum.IsActive, sum.ActiveText = true, value.payloadPrefix()
+			*private.Edit(&sum) = runningInput{true, value.payloadPrefix()}
 		}
 		for _, run := range active {
 			if e := run.event; e.Name == value.Name && (e.Kind == KindUser || e.Kind == KindValue && p.IsBusy) {
-				sum.IsActive, sum.ActiveText = true, e.payloadPrefix()
+				*private.Edit(&sum) = runningInput{true, e.payloadPrefix()}
 			}
 		}
 		isCompleted := p.HasCompleted(wanted) || p.IsCompletedByEvent(wanted, value.Payload, time.Now())

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -32,8 +33,9 @@ func TestStolenClientCannotUseUpTheRevocations(t *testing.T) {
 			before, orders := len(a.node.Revocations()), make([]RevocationRequest, step.count)
 			for i := range orders {
 				orders[i] = RevocationRequest{
-					Verb: VerbEvict, Name: fmt.Sprint("x", before+i), Client: !step.isNode, SparesReserve: step.sparesReserve,
+					Verb: VerbEvict, Name: fmt.Sprint("x", before+i), Client: !step.isNode,
 				}
+				private.Edit(&orders[i]).SparesReserve = step.sparesReserve
 			}
 			_, err := a.node.RevokeAll(t.Context(), orders)
 			if got := len(a.node.Revocations()); got != step.wantStored || errors.Is(err, ErrRevocations) != (got == before) {
@@ -51,13 +53,13 @@ func TestOnlyTheIntervalOfAKeeperCounts(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
 		b.join(a)
-		b.node.SetRotateEvery(time.Minute)
+		private.Get(b.node).SetRotateEvery(time.Minute)
 		_, first := a.node.EpochState()
 		time.Sleep(10 * time.Minute)
 		if _, got := b.node.EpochState(); got != first || b.reportsProblem(problem.EpochOverdue.Code) {
 			t.Errorf("got epoch %d and the problems %v, want epoch %d and no warning", got, b.node.ListProblems(), first)
 		}
-		a.node.SetRotateEvery(4 * time.Minute)
+		private.Get(a.node).SetRotateEvery(4 * time.Minute)
 		time.Sleep(time.Minute)
 		if _, got := b.node.EpochState(); got != first+1 {
 			t.Errorf("after the keeper's change: got epoch %d, want %d", got, first+1)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -77,7 +78,7 @@ func (f *farCluster) timeWholeRotation() time.Duration {
 // confirmTrustList returns the members that do not confirm the trust lists of the first host.
 func (f *farCluster) confirmTrustList(patience time.Duration) (missing []string) {
 	first := f.all[0].node
-	return first.ConfirmTrustList(f.t.Context(), first.members.ExpectedNames(), patience).Missing
+	return private.Get(first).ConfirmTrustList(f.t.Context(), first.members.ExpectedNames(), patience).Missing
 }
 
 // storeOldRevocations gives all hosts the evictions of former hosts, and waits until their gossip has ended.

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/internal/shell"
@@ -50,10 +51,15 @@ func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.Ro
 	client.Rollout, error,
 ) {
 	stopOutput := p.output.Follow(ctx, "")
-	r, err := roll(client.RolloutOptions{
-		Hosts: hosts, Limit: p.limit, OnStep: p.noteStep, OnNotice: p.showNotice,
-		OnChange: func(h client.RolloutHost) { p.showHost(ctx, h) },
-	})
+	options := client.RolloutOptions{
+		Hosts: hosts, Limit: p.limit, OnChange: func(h client.RolloutHost) { p.showHost(ctx, h) },
+	}
+	hooks := private.Edit(&options)
+	hooks.OnStep, hooks.OnNotice = p.noteStep, p.showNotice
+	hooks.OnNoKeeper = func() {
+		p.output.Print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
+	}
+	r, err := roll(options)
 	stopOutput()
 	runs := lists.Convert(r.Hosts, p.runOf)
 	p.output.PrintRuns(ctx, slices.DeleteFunc(runs, func(run console.HostRun) bool { return !run.MayBeActive() }))
@@ -64,7 +70,7 @@ func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.Ro
 func statesOfRollout(r client.Rollout) map[string]verdict.State {
 	states := make(map[string]verdict.State)
 	for _, h := range r.Hosts {
-		states[h.Node] = h.Verdict.State
+		states[h.Node] = private.Get(h).State
 	}
 	return states
 }
@@ -76,7 +82,7 @@ func (p *rolloutPrinter) runOf(h client.RolloutHost) console.HostRun {
 func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
 	p.env.recordChange("the rollout of %s has begun, and starts no further step", p.name)
 	run := p.runOf(h)
-	if p.output.NoteRun(run); !run.MayBeActive() && h.Verdict.State != verdict.Unconfirmed {
+	if p.output.NoteRun(run); !run.MayBeActive() && private.Get(h).State != verdict.Unconfirmed {
 		p.output.Print(fmt.Sprintf("%s  %-6s %4.1f s", term.SafeText(h.Node), h.State, h.Duration.Seconds()))
 		p.output.PrintRuns(ctx, []console.HostRun{run})
 	}
@@ -88,8 +94,6 @@ func (p *rolloutPrinter) showNotice(node string, notice client.Notice) {
 		p.hasNoNotes[node] = true
 	case client.HostDown:
 		p.output.Print(term.SafeText(node) + ": " + describeDownHost(p.stepBegunAt.Add(p.limit)))
-	case client.NoKeeper:
-		p.output.Print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
 	}
 }
 
@@ -142,7 +146,7 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 	}
 	var repeaters []string
 	for _, h := range r.Hosts {
-		state := h.Verdict.State
+		state := private.Get(h).State
 		switch {
 		case h.EventID == "" || state.IsOK():
 			continue
@@ -169,7 +173,7 @@ func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
 	present := cmp.Or(newValueView(r.Value), &valueView{Name: p.name, Value: "EARLIER-TEXT"})
 	hints := []problem.Fix{problem.Do("to go back, run {}", problem.Here(present.setCommand("--wait")))}
 	skipped := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
-		return term.SafeText(h.Node), p.eventHosts[h.Node] && h.Verdict.State != verdict.NoHandler
+		return term.SafeText(h.Node), p.eventHosts[h.Node] && private.Get(h).State != verdict.NoHandler
 	})
 	if len(skipped) == 0 {
 		return hints

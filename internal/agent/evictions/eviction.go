@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -68,8 +69,9 @@ func BuildRequests(identities, valid enrollments.List, reason string) (requests 
 	for _, one := range identities {
 		request := secgossip.RevocationRequest{
 			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name),
-			Key: one.Key, Before: one.IssuedBefore(), Reason: reason, SparesReserve: true,
+			Key: one.Key, Before: one.IssuedBefore(), Reason: reason,
 		}
+		private.Edit(&request).SparesReserve = true
 		if request.Before.After(latest) { // a far cutoff would ban the name
 			request.Before = latest
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -66,7 +67,7 @@ func (p *process) applySettings(settings settings.Settings) (changed []string, e
 		changed = append(changed, "log-level")
 	}
 	if settings.RotateEvery != p.node.RotateEvery() {
-		p.node.SetRotateEvery(settings.RotateEvery)
+		private.Get(p.node).SetRotateEvery(settings.RotateEvery)
 		changed = append(changed, "rotate-every")
 	}
 	retagged, err := p.tags.reloadTags(p.node, settings.Tags)

@@ -9,6 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -122,6 +123,6 @@ func newProgressRecord(value handler.Event, p handler.ValueProgress) *secgossipv
 	return &secgossipv1.ValueProgress{
 		Name: link.TruncateText(value.Name, link.MaxName), Id: value.EventID, CompletedText: p.Text,
 		Failure: link.TruncateText(p.LastFailure, link.MaxName), FailedText: p.FailedText,
-		Active: new(p.IsActive), ActiveText: p.ActiveText,
+		Active: new(private.Get(p).IsActive), ActiveText: private.Get(p).Text,
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/evictions"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -116,7 +117,7 @@ func (s *service) revokeTarget(r *revocationTarget, orders []secgossip.Revocatio
 // allowReserve lets the orders use the reserved slots of the list of revocations, if the caller may use them.
 func (r *revocationTarget) allowReserve(orders []secgossip.RevocationRequest) []secgossip.RevocationRequest {
 	for i := range orders {
-		orders[i].SparesReserve = !r.canUseReserve
+		private.Edit(&orders[i]).SparesReserve = !r.canUseReserve
 	}
 	return orders
 }

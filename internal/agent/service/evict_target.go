@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/evictions"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -156,12 +157,12 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 	var byKey []secgossip.RevocationRequest
 	for _, enrollment := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
 		if isNode && enrollment.Key == r.nodeKey {
-			byName.Covers = enrollment.IssuedBefore()
+			private.Edit(&byName).Covers = enrollment.IssuedBefore()
 		}
 		if enrollment.IsUsable(r.trust, r.now) && (!isNode || enrollment.Key != r.nodeKey) &&
 			!r.isCaller(enrollment) && r.verb != secgossip.VerbUnban {
 			order := byName
-			order.Key, order.Covers = enrollment.Key, enrollment.IssuedBefore()
+			order.Key, private.Edit(&order).Covers = enrollment.Key, enrollment.IssuedBefore()
 			byKey = append(byKey, order)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -41,6 +42,7 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 		case e.Number < primary:
 			state = "retiring"
 		}
+		keeper, reason := private.Get(s.Node).EpochOrigin(e.Number)
 		out.Epochs = append(out.Epochs, &secgossipv1.Epoch{
 			Number:      e.Number,
 			Primary:     e.Primary,
@@ -49,8 +51,8 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 			Fingerprint: e.Fingerprint,
 			HeldBy:      uint32(e.HeldBy),
 			Sealed:      e.Sealed,
-			Keeper:      e.Keeper,
-			Reason:      e.Reason,
+			Keeper:      keeper,
+			Reason:      reason,
 		})
 	}
 	return out, nil

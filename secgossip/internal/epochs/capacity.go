@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -51,7 +52,7 @@ func (r *Rotator) checkCapacity(orders []Order, now time.Time) error {
 		for _, subject := range subjects {
 			lasting[subject] = true
 		}
-		sparesReserve = sparesReserve || order.SparesReserve
+		sparesReserve = sparesReserve || private.Get(order).SparesReserve
 	}
 	switch {
 	case len(lasting) > wire.MaxRevocations:

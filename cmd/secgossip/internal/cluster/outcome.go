@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -102,11 +103,13 @@ func AwaitOutcome(ctx context.Context, s *session.Session, id outcome.ID, wait b
 		view.update(all[0], silent)
 		switch left := time.Until(deadline); {
 		case wait && left > 0 && slices.ContainsFunc(view.Hosts, isRunning):
-			options := client.WaitOptions{Limit: left, Reconnect: true, OnVerdict: func(node string, v client.Verdict) {
-				if !v.State.IsPending() {
-					view.States[node], isSettled[node] = v.State, v.State != verdict.NoHandler
+			options := client.WaitOptions{Limit: left}
+			private.Edit(&options).Reconnect = true
+			private.Edit(&options).OnVerdict = func(node string, state verdict.State) {
+				if !state.IsPending() {
+					view.States[node], isSettled[node] = state, state != verdict.NoHandler
 				}
-			}}
+			}
 			if _, err := s.WaitWith(ctx, client.Event{ID: hex.EncodeToString(id[:])}, options); err != nil {
 				return view, err
 			}

@@ -1,0 +1,17 @@
+// Package private gives public types a part that only this module can reach. An exported name stays for ever, so
+// anything that serves only the agent or the commands belongs in such a part.
+//
+// A public type embeds a [Part] under an unexported alias. Other packages then use [Get] and [Edit].
+package private
+
+// Part holds the private part of a public type.
+type Part[T any] struct{ value T }
+
+func (p Part[T]) get() T    { return p.value }
+func (p *Part[T]) edit() *T { return &p.value }
+
+// Get returns a copy of the private part of owner.
+func Get[T any](owner interface{ get() T }) T { return owner.get() }
+
+// Edit returns a pointer to the private part of owner.
+func Edit[T any](owner interface{ edit() *T }) *T { return owner.edit() }

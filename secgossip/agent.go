@@ -1,0 +1,32 @@
+package secgossip
+
+import (
+	"context"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/private"
+)
+
+// agentCalls has the methods of a Node that serve only the agent.
+type agentCalls struct{ node *Node }
+
+type nodePart = private.Part[agentCalls]
+
+// SetRotateEvery changes Config.RotateEvery. It raises a lower value to MinRotateEvery.
+func (a agentCalls) SetRotateEvery(every time.Duration) {
+	a.node.rotator.SetInterval(max(every, MinRotateEvery))
+}
+
+// EpochOrigin returns the keeper that signed a stored epoch, and its reason. Both are empty if they are not known.
+func (a agentCalls) EpochOrigin(number uint64) (keeper, reason string) {
+	install := a.node.ledger.InstallStatement(number)
+	return install.Keeper, install.Reason
+}
+
+// ConfirmTrustList is like Node.SpreadTrustList, but also returns if no further member has confirmed for the duration
+// patience. So a large cluster gets the time that it needs, and a dead member does not use up the time of ctx.
+func (a agentCalls) ConfirmTrustList(ctx context.Context, names []string, patience time.Duration) TrustListSpread {
+	spread := a.node.rotator.SpreadTrustList(ctx, names, patience)
+	spread.Confirmed, spread.Missing = a.node.confirmLocally(spread.Confirmed, spread.Missing)
+	return spread
+}
