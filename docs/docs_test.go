@@ -49,7 +49,7 @@ func TestThreatsHaveTheirTests(t *testing.T) {
 }
 
 func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
-	text := read(t, "guides/serf.md")
+	text := read(t, "guides/serf.md") + read(t, "reference/serf.md")
 	flags := flagsOf(t, "../cmd/secgossip")
 	ofOthers := regexp.MustCompile(`(?m)^ *(systemctl|ln) .*`)
 	for _, name := range allMatches("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
@@ -74,7 +74,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 
 // A reader must find every command, option and call of Serf under its Serf name.
 func TestEverythingOfSerfIsInTheTables(t *testing.T) {
-	text := read(t, "guides/serf.md")
+	text := read(t, "reference/serf.md")
 	for section, names := range map[string]string{
 		"Commands":                "agent event query force-leave info join keygen keys leave members monitor reachability rtt tags version",
 		"Options of the commands": "-rpc-addr -rpc-auth SERF_RPC_ADDR SERF_RPC_AUTH -format -coalesce -node -tag -timeout -no-ack -relay-factor -prune -detailed -name -status -role -log-level -verbose -set -delete -version",

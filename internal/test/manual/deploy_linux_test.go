@@ -6,7 +6,7 @@ import (
 )
 
 func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
-	const cluster, page = "docs/guides/getting-started.md", "docs/guides/deploy.md"
+	const cluster, page = "docs/guides/getting-started.md", "docs/guides/deploy-handlers.md"
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
 	h.runSections(t, cluster, nil, "Create the cluster")
 	h.run(t, "docs/guides/events.md", nil)

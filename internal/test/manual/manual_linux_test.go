@@ -109,9 +109,6 @@ func newHosts(t *testing.T, names ...string) hosts {
 func (h hosts) run(t *testing.T, page string, before map[string]func()) {
 	section := ""
 	for _, s := range stepsOf(t, page) {
-		if strings.HasPrefix(s.hosts[0], "terminal-") {
-			continue // see tryOnOneHost
-		}
 		if prepare := before[s.section]; s.section != section && prepare != nil {
 			prepare()
 		}
@@ -210,7 +207,6 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 	for _, s := range stepsOf(t, "README.md") {
 		terminal := s.hosts[0]
 		switch {
-		case !strings.HasPrefix(terminal, "terminal-"):
 		case strings.Contains(s.script, " agent "): // an agent runs until it is stopped
 			m.MustRun("systemd-run", "--unit="+terminal, "--working-directory=/root", "--setenv=HOME=/root", "sh", "-c", s.script)
 			defer m.MustRun("sh", "-c", "cd; systemctl stop "+terminal+"; rm -rf one two")
@@ -228,10 +224,10 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 	}
 }
 
-// runQuickStart creates the cluster of the README on three hosts and deploys to it.
+// runQuickStart creates the first cluster of the manual on three hosts and deploys to it.
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
-	h.run(t, "README.md", nil)
+	h.run(t, "docs/guides/getting-started.md", nil)
 	h.runSections(t, "docs/guides/deploy.md", nil, "Set up each host", "Deploy")
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		h[name].Await(name+" has the release", func() (string, bool) {
@@ -266,19 +262,21 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 				t.Errorf("the client of a stolen laptop still gets: %s", out)
 			}
 		},
-		"A keeper": func() { h.takeBackup("web-2") },
 	})
+	h.takeBackup("web-2")
+	h.run(t, "docs/guides/stolen-keeper.md", nil)
 	h.awaitMembers("web-2", "web-2")
 	h["web-2"].MustRun("secgossip", "status")
 }
 
 func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.run(t, "README.md", nil)
+	h.run(t, "docs/guides/getting-started.md", nil)
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
 	// The section "An administrator leaves" links to these procedures.
-	h.runSections(t, "docs/guides/stolen.md", nil, "A laptop or a CI secret", "A keeper")
+	h.runSections(t, "docs/guides/stolen.md", nil, "A laptop or a CI secret")
+	h.run(t, "docs/guides/stolen-keeper.md", nil)
 	h.runSections(t, "docs/guides/root.md", []string{"web-2"}, "Stolen, or near its end")
 	h.awaitMembers("web-2", "web-2", "web-3")
 	if out, err := h["web-2"].Run("sh", "-c", "cd; secgossip pki issue node x --role keeper --root-file web-1.backup --passphrase-file root.pass --out x"); err == nil {

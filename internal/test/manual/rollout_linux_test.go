@@ -114,7 +114,7 @@ signal.pause()'
 // A script replaces docker, so the test checks only how the recipe calls it.
 func TestComposeRecipePassesOnlyAnImageTagToDocker(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.run(t, "README.md", nil)
+	h.run(t, "docs/guides/getting-started.md", nil)
 	for _, m := range h {
 		m.Write("usr/local/bin/docker", `#!/bin/sh
 case $4 in
@@ -123,7 +123,7 @@ logs) echo "log of $VERSION" ;;
 esac
 `, 0o755)
 	}
-	h.runSections(t, "docs/guides/deploy.md", nil, "With Docker Compose")
+	h.runSections(t, "docs/guides/deploy-handlers.md", nil, "With Docker Compose")
 	h["web-1"].MustRun("secgossip", "set", "--rolling", "1", "deploy", "v1")
 	for text, want := range map[string]string{"broken": "log of broken", "v2 COMPOSE_FILE=x": "failed for v2"} {
 		out, err := h["web-1"].Run("sh", "-c", `secgossip set --rolling 1 deploy "$0" 2>&1`, text)

@@ -76,7 +76,7 @@ func (s *step) loseFirstKeeper() {
 	lost.startAgent()
 }
 
-// signTrustList treats the first keeper as stolen while another host is off, as in docs/guides/stolen.md. The stolen
+// signTrustList treats the first keeper as stolen while another host is off, as in stolen-keeper.md. The stolen
 // keeper keeps running.
 func (s *step) signTrustList() {
 	stolen, next := s.members[0], s.pickSuccessor()
