@@ -303,9 +303,12 @@ func TestTransactionWithoutFilesChangesNothing(t *testing.T) {
 }
 
 func TestTransactionRefusesALinkInPlaceOfItsList(t *testing.T) {
+	if isWindows {
+		t.Skip("a symbolic link needs a privilege on Windows, and Wine only pretends to create it")
+	}
 	folder := newFolder(t)
 	if err := os.Symlink(filepath.Join(t.TempDir(), "elsewhere"), filepath.Join(folder, ListName)); err != nil {
-		t.Skipf("cannot create a link: %v", err)
+		t.Fatal(err)
 	}
 	if err := transact(folder); err == nil {
 		t.Error("got no error, want a refusal of the link")
