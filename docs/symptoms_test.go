@@ -20,6 +20,8 @@ var symptoms = map[string]string{
 	"only this node answered":                                       "TestScripts/signals",
 	// A command fails.
 	"agent unreachable":                                         "TestSymptomsHaveTheCausesOfTheManual TestScripts/usage",
+	"no connection through the proxy":                           "TestScripts/proxy",
+	"cannot use the ssh key":                                    "TestScripts/ssh_key",
 	"agent stopped":                                             "TestScripts/event",
 	"another node than expected":                                "TestScripts/own_agent",
 	"do not believe what answers there":                         "TestScripts/own_agent",

@@ -19,7 +19,9 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/host/proxy"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/sshagent"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
@@ -120,13 +122,16 @@ func (e *env) checkHomeAccess(at homedir.Home) error {
 
 // guessFailureCause returns the likely reason why a call to the agent failed with err.
 func guessFailureCause(err error) string {
-	if errors.Is(err, pki.ErrRevoked) {
+	switch code := session.ExitCode(err); {
+	case errors.Is(err, pki.ErrRevoked):
 		return "the host at this address was evicted"
-	}
-	switch session.ExitCode(err) {
-	case session.ExitUnreachable:
+	case session.IsAnyOf(err, proxy.ErrNoTunnel, proxy.ErrSetting):
+		return "this client calls through SECGOSSIP_PROXY, which gave it no connection to the agent"
+	case errors.Is(err, sshagent.ErrKey):
+		return "this client signs through ssh-agent, which is stopped, is locked or lacks the key"
+	case code == session.ExitUnreachable:
 		return "the agent is not running, listens on another address, or is blocked by a firewall"
-	case session.ExitForbidden:
+	case code == session.ExitForbidden:
 		return "the certificate or token of this client has expired, was revoked, or lacks a grant"
 	}
 	return ""

@@ -17,7 +17,8 @@ import (
 )
 
 func newIssueNodeCmd(e *env) *cobra.Command {
-	var out, role, advertise string
+	var out, role string
+	var advertise []string
 	var root rootFlags
 	var grants []string
 	var life time.Duration
@@ -98,7 +99,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
-	flags.StringVar(&advertise, "advertise", "", "let the node advertise the public `ADDRESS[:PORT]`")
+	flags.StringArrayVar(&advertise, "advertise", nil, "let the node advertise the public `ADDRESS[:PORT]`; repeatable")
 	flags.StringArrayVar(&grants, "grant", nil,
 		"also issue a client with this `GRANT`, for commands on that host; repeatable")
 	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -23,7 +24,7 @@ const service = "secgossip.service"
 
 // agentSetup holds the flags with which init and enroll configure and start the agent of a new home.
 type agentSetup struct {
-	advertise     string
+	advertise     []string
 	handlers      []string
 	writablePaths []string
 	hasNetwork    bool
@@ -31,8 +32,8 @@ type agentSetup struct {
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&a.advertise, "advertise", "",
-		"advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
+	flags.StringArrayVar(&a.advertise, "advertise", nil,
+		"advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml; repeatable")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil,
 		"run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
 	flags.StringArrayVar(&a.writablePaths, "handler-writable", nil,
@@ -60,11 +61,9 @@ func (a *agentSetup) firstSettings() (settings.InitialConfig, error) {
 	return first, nil
 }
 
-func advertisedAddresses(flag string) []string {
-	if flag == "" {
-		return nil
-	}
-	return []string{flag}
+// advertisedAddresses returns the values of --advertise. A script may pass an empty value for the default.
+func advertisedAddresses(flags []string) []string {
+	return slices.DeleteFunc(slices.Clone(flags), func(flag string) bool { return flag == "" })
 }
 
 // checkStartable returns an error if --start is set, but the user is not root or the home has no systemd service.
