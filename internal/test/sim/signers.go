@@ -33,13 +33,7 @@ func (s *step) stealKeeper() {
 	if s.traits.oldProtocol > 0 {
 		return
 	}
-	for _, h := range s.members {
-		h.writeFile(home+"/signers", s.admin.mustRun("", "pki", "signer"), 0o600)
-		next := h.settings.latest().value
-		next.hasSigners = true
-		h.changeSettings(next)
-		s.awaitPromise("reloads succeed", s.healingTime(), func() error { return s.reloadAgent(h) })
-	}
+	s.protectHandler()
 	thief, keeper := s.addMachine("thief"), pick(s, s.keepers()...)
 	keeper.Do(func() { must(os.MkdirAll(os.TempDir(), 0o700)) })
 	thief.mustRun(keeper.mustRun("", "pki", "issue", "client", s.admin.name, "--grant=admin", "--out=-"),
@@ -53,6 +47,17 @@ func (s *step) stealKeeper() {
 		s.expectf("listed clients run", r.code == 0, "%s ended with %v", command, r)
 	}
 	s.setProtectedValueDuringOutage()
+}
+
+// protectHandler gives each member a handler that lists only the administrator.
+func (s *step) protectHandler() {
+	for _, h := range s.members {
+		h.writeFile(home+"/signers", s.admin.mustRun("", "pki", "signer"), 0o600)
+		next := h.settings.latest().value
+		next.hasSigners = true
+		h.changeSettings(next)
+		s.awaitPromise("reloads succeed", s.healingTime(), func() error { return s.reloadAgent(h) })
+	}
 }
 
 func (w *world) signInput(command string, number int) string {

@@ -39,6 +39,7 @@ func listStories() map[string]func(*step) {
 		"stolen-client-and-guests": theftStory(stolenClient, true),
 		"stolen-host":              theftStory(stolenHost, false),
 		"stolen-invitation":        theftStory(stolenInvitation, false),
+		"stolen-keeper-forges":     (*step).forgeWithKeeperKeys,
 		"stolen-keeper":            (*step).stealKeeperOfNewCluster,
 		"keeper-misses-root-key":   (*step).replaceRootKeyWithoutKeeper,
 
