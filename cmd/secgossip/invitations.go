@@ -88,7 +88,7 @@ func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView
 // showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
 func (e *env) showClosedInvitations(w io.Writer, closed []openInvitationView) {
 	for _, invitation := range closed {
-		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  For a new one, run {}\n",
+		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  If you want a new one, run {}\n",
 			term.SafeText(invitation.ID),
 			term.SafeText(invitation.Name), term.SafeText(invitation.ClosedReason),
 			problem.Here(term.SafeText(invitation.Replacement))))

@@ -127,7 +127,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session.Session, req *secgossi
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
 			return problem.NotKeeper.Wrap(err,
-				"call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running")
+				"if a rotation is under way, wait for it. Otherwise call a keeper with a correct clock, with --rpc-addr")
 		}
 		if err != nil {
 			return err
@@ -155,7 +155,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session.Session, req *secgossi
 		rows := progress.Rows()
 		if req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_UNSPECIFIED && !req.GetDryRun() {
 			for _, row := range rows[1:] {
-				if !slices.Contains(view.MissingNodes, row[0]) {
+				if !slices.Contains(view.MissingNodes, row[0]) && row[1] != "unreachable" {
 					row[1] = "done"
 				}
 			}

@@ -93,6 +93,9 @@ func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 		fmt.Fprintf(w, "Keeper %s signed it %s.\n", term.SafeText(v.Signer),
 			term.SafeText(audit.DescribeEpochReason(v.Reason)))
 	}
+	if v.NextEpoch > 0 {
+		fmt.Fprintf(w, "A rotation has begun: epoch %d is installed, and not in use yet.\n", v.NextEpoch)
+	}
 	switch {
 	case v.Keeper == "":
 		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")

@@ -108,7 +108,7 @@ func (s *service) RotateKeys(
 				return s.toRPCError(end.err)
 			}
 			r := end.answer
-			return stream.Send(&secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{
+			summary := &secgossipv1.RotationSummary{
 				Epoch:       r.Epoch,
 				Previous:    r.Previous,
 				Fingerprint: r.Fingerprint,
@@ -116,9 +116,22 @@ func (s *service) RotateKeys(
 				Missing:     r.Missing,
 				Removed:     r.Removed,
 				DurationMs:  uint64(time.Since(begin).Milliseconds()),
-			}})
+			}
+			return stream.Send(&secgossipv1.RotateKeysResponse{Progress: s.listStoppedHosts(), Summary: summary})
 		}
 	}
+}
+
+// listStoppedHosts returns the hosts that were stopped in order, and are expected back. They do not count as missing.
+func (s *service) listStoppedHosts() (all []*secgossipv1.RotationProgress) {
+	for _, m := range s.Node.Members() {
+		if m.State == secgossip.StateAway && m.Status == secgossip.StatusLeft {
+			all = append(all, &secgossipv1.RotationProgress{
+				Node: m.Name, State: "unreachable", Detail: "was stopped, and fetches the epoch by itself when it is back",
+			})
+		}
+	}
+	return all
 }
 
 // rotationFunc returns the function that performs the requested operation. That is a whole rotation of the gossip key,
@@ -167,5 +180,6 @@ func (s *service) dryRunRotation(
 			Node: name, State: "unreachable", Detail: "fetches the epoch by itself when it is back",
 		})
 	}
+	out.Progress = append(out.Progress, s.listStoppedHosts()...)
 	return stream.Send(out)
 }

@@ -482,6 +482,9 @@ func (l *Ledger) addOwnEpoch(s *Statement, secret *keyring.Secret) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if _, isTaken := l.file.Keyring().Get(s.Number); isTaken {
+		return fmt.Errorf("%w at another keeper", ErrRotating)
+	}
 	return l.updateLocked(func(k *keyring.Keyring) error {
 		return addEpoch(k, keyring.Epoch{Number: s.Number, Created: s.IssuedAt, Statement: body, Secret: secret})
 	})
@@ -503,10 +506,9 @@ func (l *Ledger) IsBehind() bool {
 // NextNumber returns the number for a new epoch. It is higher than all stored and pending epochs and all
 // known epochs of revoked keepers.
 func (l *Ledger) NextNumber() uint64 {
-	highest := l.State().HighestEpoch
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	highest = max(highest, l.highestRevoked)
+	highest := max(l.State().HighestEpoch, l.highestRevoked)
 	for number := range l.pendingEpochs {
 		highest = max(highest, number)
 	}

@@ -205,6 +205,19 @@ func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 	}
 }
 
+func TestEpochNumberOfAnotherKeeperMeansARunningRotation(t *testing.T) {
+	c := newCluster(t, "demo")
+	file, _ := c.keyring(t.TempDir())
+	l := c.epochs(file)
+	for i, want := range []error{nil, ErrRotating} {
+		next := c.epoch(c.keeper(fmt.Sprint("keeper", i)), 2, nil)
+		install := must(VerifyStatement(l.config.Trust, next.install[0], next.install[1], now))(t)
+		if err := l.addOwnEpoch(install, must(keyring.SecretFrom(next.secret))(t)); !errors.Is(err, want) {
+			t.Errorf("keeper %d: got %v, want %v", i, err, want)
+		}
+	}
+}
+
 // Keepers repeat the use statement while a node cannot fetch the secret. The node installs the epoch when the
 // secret arrives.
 func TestRepeatedUseStatementsDoNotPreventInstall(t *testing.T) {

@@ -14,6 +14,7 @@ type KeysStatus struct {
 	RotateEveryS uint64      `json:"rotate_every_s"`
 	Keeper       string      `json:"keeper"`
 	Nodes        []NodeEpoch `json:"nodes"`
+	NextEpoch    uint64      `json:"next,omitempty"` // installed by an unfinished rotation
 
 	// Agents of earlier versions do not report the fields below.
 	Signer   string `json:"signed_by,omitempty"`
@@ -37,6 +38,9 @@ func KeysStatusOf(answer *secgossipv1.ListKeysResponse, now time.Time) KeysStatu
 		Node: answer.GetNode(), IsKeeper: answer.GetIsKeeper(),
 	}
 	for _, k := range answer.GetEpochs() {
+		if k.GetState() == "installed" {
+			v.NextEpoch = max(v.NextEpoch, k.GetNumber())
+		}
 		if k.GetPrimary() {
 			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
 			v.Signer, v.Reason = k.GetKeeper(), k.GetReason()
