@@ -90,7 +90,7 @@ func (s *enrollServer) answerRequest(
 	if invitation.Client || invitation.Hosts > 0 {
 		// Another keeper may have enrolled this name in the meantime. Update the list, so that the runner can
 		// detect that.
-		if _, _, err := a.SyncEnrollments(a.ctx); err != nil {
+		if _, _, err := a.SyncEnrollments(a.ctx, service.QuickSyncTimeout); err != nil {
 			return nil, err
 		}
 	}

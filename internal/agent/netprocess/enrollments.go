@@ -19,19 +19,13 @@ const (
 	// A keeper requests the lists of other keepers firstExchangeDelay after startup, and then every exchangeInterval.
 	firstExchangeDelay = 10 * time.Second
 	exchangeInterval   = 10 * time.Minute
-	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the exchange.
-	exchangeTimeout = 2 * time.Second
 	// backgroundExchangeTimeout applies if no client waits. It is enough for a link with long round trips.
 	backgroundExchangeTimeout = 30 * time.Second
 )
 
 // SyncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
-// list and the names of the keepers that did not answer.
-func (p *process) SyncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
-	return p.syncEnrollmentsWithin(ctx, exchangeTimeout)
-}
-
-func (p *process) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
+// list and the names of the keepers that did not answer within limit.
+func (p *process) SyncEnrollments(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
 	own, err := p.ownEnrollments(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -90,7 +84,7 @@ func (p *process) syncEnrollmentsLoop() {
 		if !p.mayHaveIssuer() {
 			continue // a reload can make this host a keeper
 		}
-		if _, _, err := p.syncEnrollmentsWithin(p.ctx, backgroundExchangeTimeout); err != nil && p.ctx.Err() == nil {
+		if _, _, err := p.SyncEnrollments(p.ctx, backgroundExchangeTimeout); err != nil && p.ctx.Err() == nil {
 			p.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
 		}
 	}

@@ -26,7 +26,7 @@ func (p *process) startFollowUps() {
 	tracker := evictions.Open(evictions.Config{
 		Path: filepath.Join(p.stateDir.State(), evictionsFile), Node: p.node, Trust: p.identity.Trust, Logger: p.logger,
 		Fetch: func(ctx context.Context) (enrollments.List, []string, error) {
-			return p.syncEnrollmentsWithin(ctx, backgroundExchangeTimeout)
+			return p.SyncEnrollments(ctx, backgroundExchangeTimeout)
 		},
 	})
 	p.evictions.Store(tracker)

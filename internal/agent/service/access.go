@@ -13,11 +13,19 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 )
 
+// These timeouts limit the wait for the enrollments of other keepers, which takes five round trips.
+const (
+	// QuickSyncTimeout applies before an invitation, an enrollment or an eviction, which no silent keeper may hold up.
+	QuickSyncTimeout = 2 * time.Second
+	// listSyncTimeout allows round trips of a second, and is below the default timeout of a command.
+	listSyncTimeout = 7 * time.Second
+)
+
 // ListEnrollments lists the hosts and clients that any keeper has issued, unless they have ended.
 func (s *service) ListEnrollments(
 	ctx context.Context, _ *secgossipv1.ListEnrollmentsRequest,
 ) (*secgossipv1.ListEnrollmentsResponse, error) {
-	all, silent, err := s.SyncEnrollments(ctx)
+	all, silent, err := s.SyncEnrollments(ctx, listSyncTimeout)
 	if err != nil {
 		return nil, newRefusal(connect.CodeFailedPrecondition, err)
 	}

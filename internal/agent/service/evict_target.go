@@ -50,7 +50,7 @@ func (s *service) askKeepersForEnrollments(r *revocationTarget) {
 	if rpcauth.IsInvitation(r.name) {
 		r.uses, _ = s.Runner.InvitationUses(s.Context, r.name) // unknown after an error
 	}
-	all, silent, err := s.SyncEnrollments(s.Context)
+	all, silent, err := s.SyncEnrollments(s.Context, QuickSyncTimeout)
 	if err != nil { // revocation must work even if the issuing key cannot be unlocked
 		all, silent = r.enrollments, []string{s.Node.Name()}
 	}

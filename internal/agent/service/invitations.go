@@ -44,7 +44,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		if why := NameConflictReason(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, newNameRefusal(holder, why)
 		}
-	} else if all, _, err := s.SyncEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
+	} else if all, _, err := s.SyncEnrollments(ctx, QuickSyncTimeout); err == nil { // Runner.Invite reports an error
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
 			return nil, connect.NewError(connect.CodeAlreadyExists, holder.NameTakenReason())
 		}

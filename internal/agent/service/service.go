@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -64,7 +65,7 @@ type Process interface {
 	StartLeaving()
 	// SyncEnrollments returns the enrollments of all keepers, and the names of the keepers that did not answer. It
 	// works only on a keeper.
-	SyncEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
+	SyncEnrollments(ctx context.Context, limit time.Duration) (all enrollments.List, silent []string, err error)
 	// Audit records an authorization decision and the name that the call affects.
 	Audit(r rpcauth.AuditRecord, about string)
 	// AuditRequest records an accepted event or query for other hosts. count is the size of a batch.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -53,7 +54,7 @@ func (p fakeProcess) StartLeaving()                   { p.onLeave() }
 func (fakeProcess) Audit(rpcauth.AuditRecord, string) {}
 func (fakeProcess) Background(job func()) bool        { job(); return true }
 
-func (p fakeProcess) SyncEnrollments(context.Context) (enrollments.List, []string, error) {
+func (p fakeProcess) SyncEnrollments(context.Context, time.Duration) (enrollments.List, []string, error) {
 	p.onListEnrollments()
 	return nil, nil, nil
 }

@@ -2,7 +2,11 @@
 
 package sim
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // This file has the stories of past faults with evictions.
 
@@ -92,4 +96,24 @@ func (s *step) missEventOfEvictedClient() {
 	s.endFaults()
 	time.Sleep(recoveryTime) // a gap counts as a loss after a minute
 	s.recoverCluster()
+}
+
+// administerFarKeepers uses keepers with round trips of a second. Each keeper must list the clients of the other
+// keeper, and many simultaneous bans must all succeed.
+func (s *step) administerFarKeepers() {
+	t := plainTraits(3, 2)
+	t.roundTrip = time.Second
+	s.foundCluster(t)
+	time.Sleep(time.Minute) // the first exchange of enrollments ends
+	s.enrollClient("guest", "event:*")
+	for _, keeper := range s.keepers() {
+		r := s.askAgent(keeper, "pki", "list")
+		s.expectf(commandsWork, strings.Contains(r.stdout, "guest"), "got %v at %s, want the guest", r, keeper.name)
+	}
+	for i := range 14 {
+		s.users.Go(func() {
+			s.checkExitCode("ban", s.callAgent(s.admin, s.members[0], "ban", "node", fmt.Sprint("x", i)), 0)
+		})
+	}
+	s.users.Wait()
 }

@@ -40,6 +40,7 @@ func listStories() map[string]func(*step) {
 		"stolen-host":              theftStory(stolenHost, false),
 		"stolen-invitation":        theftStory(stolenInvitation, false),
 		"stolen-keeper-forges":     (*step).forgeWithKeeperKeys,
+		"far-keepers":              (*step).administerFarKeepers,
 		"stolen-keeper":            (*step).stealKeeperOfNewCluster,
 		"keeper-misses-root-key":   (*step).replaceRootKeyWithoutKeeper,
 

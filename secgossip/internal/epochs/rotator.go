@@ -41,6 +41,8 @@ type Rotator struct {
 	epochsToKeep   chan struct{} // wakes RunKeeperTasks when the epochs have changed
 	progress       chan struct{} // wakes Distribute when a member has reported its state
 
+	lastReplacement atomic.Pointer[replacement]
+
 	rotateMu sync.Mutex // held during a rotation, or a manual Install, Use or Remove
 	signMu   sync.Mutex // held while this node signs and distributes epoch statements
 	revokeMu sync.Mutex // held while a revocation is signed and stored

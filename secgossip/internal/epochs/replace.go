@@ -1,0 +1,62 @@
+package epochs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
+)
+
+// replacement is a finished rotation that has followed revocations.
+type replacement struct {
+	Rotation
+	begunAt   time.Time
+	confirmed []string // the nodes that have installed the epoch, in order
+}
+
+// replaceEpoch rotates the epoch after new revocations and returns the result.
+func (r *Rotator) replaceEpoch(ctx context.Context, revocations []*VerifiedRevocation) (RevokeResult, error) {
+	rotation, err := r.awaitReplacement(ctx)
+	done := RevokeResult{Revocations: ExportRevocations(revocations), Confirmed: slices.Clone(rotation.confirmed)}
+	if err != nil {
+		return done, fmt.Errorf("revoked, and the new epoch is yet to come: %w", err)
+	}
+	r.waitUntilIssuable(ctx, revocations)
+	done.Missing, done.Epoch, done.Fingerprint = slices.Clone(rotation.Missing), rotation.Epoch, rotation.Fingerprint
+	return done, nil
+}
+
+// awaitReplacement returns a rotation that has begun after the call. A running rotation does not count, because the
+// revoked identity may have received its epoch. Waiting callers share the next rotation, so that no caller starves.
+func (r *Rotator) awaitReplacement(ctx context.Context) (replacement, error) {
+	for calledAt := time.Now(); ; {
+		if last := r.lastReplacement.Load(); last != nil && last.begunAt.After(calledAt) {
+			return *last, nil
+		}
+		own, err := r.rotateAfterRevocation(ctx)
+		if !errors.Is(err, ErrRotating) || time.Since(calledAt) > 3*RotateDeadline {
+			return own, err
+		}
+		if !retry.Sleep(ctx, syncRetryDelay) {
+			return replacement{}, ctx.Err()
+		}
+	}
+}
+
+func (r *Rotator) rotateAfterRevocation(ctx context.Context) (own replacement, err error) {
+	own.begunAt = time.Now()
+	own.Rotation, err = r.rotateWithReason(ctx, reasonRevocation, func(p Progress) {
+		// A slow member may install the epoch only during the second step.
+		if p.Step == StepInstalled || p.Step == StepUsing {
+			own.confirmed = append(own.confirmed, p.Node)
+		}
+	})
+	own.confirmed = slices.Compact(slices.Sorted(slices.Values(own.confirmed)))
+	if err == nil && ctx.Err() == nil {
+		r.lastReplacement.Store(new(own))
+	}
+	return own, err
+}
