@@ -123,7 +123,11 @@ func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.
 // IsPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead
 // ahead of now.
 func IsPlausiblyNewer(number, other uint64, now time.Time) bool {
-	return number > other && number <= uint64(now.Add(maxClockLead).UnixMilli())
+	return number > other && !isFromFuture(number, now)
+}
+
+func isFromFuture(number uint64, now time.Time) bool {
+	return number > uint64(now.Add(maxClockLead).UnixMilli())
 }
 
 // ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run.

@@ -33,8 +33,11 @@ func (p Progress) HasLaterText(ltime uint64, payload []byte, now time.Time) bool
 }
 
 // IsCompletedByEvent reports whether the program of v has succeeded for a later event with the same text as v.
+// No event is later than a number from a wrong clock. For such a value, the event must be the latest run.
 func (p Progress) IsCompletedByEvent(v Value, text []byte, now time.Time) bool {
-	return p.IsOvertaken(v, now) && slices.Equal(p.LaterEvent.Text, text)
+	isLatestRun := p.Program == v.Program && !p.IsBusy && IsText(text) && slices.Equal(p.Text, text)
+	return (p.IsOvertaken(v, now) || isFromFuture(v.Number, now) && isLatestRun) &&
+		slices.Equal(p.LaterEvent.Text, text)
 }
 
 // CompleteByEvent records the present value as completed if Progress.IsCompletedByEvent is true, so that the value
@@ -48,6 +51,9 @@ func (t *Tracker) CompleteByEvent(present Value, text []byte, now time.Time) boo
 	}
 	if IsPlausiblyNewer(p.Number, present.Number, now) {
 		present.Number = p.Number // a value with a lower number must not run later
+	}
+	if isFromFuture(present.Number, now) {
+		p.LaterEvent = Event{} // a repeated value runs again
 	}
 	p.Value = present
 	return true

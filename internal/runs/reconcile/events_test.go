@@ -64,3 +64,17 @@ func TestCompletedTextOutdatesOnlyEarlierEventsWithAnotherText(t *testing.T) {
 		t.Error("an event from a wrong clock blocks the next event, want a run")
 	}
 }
+
+func TestStepCompletesOneValueWithANumberFromAWrongClock(t *testing.T) {
+	const daysAhead = 48 * 3600 * 1000
+	var tracker Tracker
+	tracker.NoteEvent("deploy", "", release(1).Number, []byte("good"), "", now)
+	for i, c := range []struct {
+		text string
+		want bool
+	}{{"other", false}, {"good", true}, {"good", false}} {
+		if got := tracker.CompleteByEvent(release(daysAhead+i), []byte(c.text), now); got != c.want {
+			t.Errorf("value %d with the text %q is completed: got %v, want %v", i, c.text, got, c.want)
+		}
+	}
+}
