@@ -153,13 +153,18 @@ func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	return !slices.ContainsFunc(report.Missing, s.isPermanent) // evict also lists the hosts that have vanished
 }
 
+// maxRevocationAhead is how far in the future members accept a revocation; see protocol.md.
+const maxRevocationAhead = 10 * day
+
 // banNames bans identities that were stolen before their first use.
 func (s *step) banNames() {
 	keeper := pick(s, s.keepers()...)
 	keeper.isPinned = true
+	s.activeBans++
+	defer func() { s.activeBans-- }()
 	for i := range 1 + s.IntN(3) {
-		if keeper.ClockOffset > 10*day {
-			return // members refuse a revocation from so far in the future
+		if keeper.ClockOffset > maxRevocationAhead {
+			return
 		}
 		s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i))
 	}

@@ -42,6 +42,9 @@ func (s *step) breakClocks() {
 		return // see canEvict
 	}
 	offset := pick(s, -49*time.Hour, -time.Hour, 2*time.Hour, 49*time.Hour, 20*day)
+	if s.activeBans > 0 {
+		offset = min(offset, maxRevocationAhead-day)
+	}
 	s.injectFault(s.hosts[0], clockGroup, func() {
 		defer setClocks(machines, 0)
 		setClocks(machines, offset)

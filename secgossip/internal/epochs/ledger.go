@@ -207,16 +207,6 @@ func isTooOld(issuedAt, inUse, now time.Time) bool {
 	return min(inUse.Sub(issuedAt), now.Sub(issuedAt)) > MaxPartitionDuration
 }
 
-// isBackdated reports whether members with an earlier stored epoch reject this epoch as too old. That happens if all
-// clocks were behind at its creation.
-func (l *Ledger) isBackdated(number uint64, now time.Time) bool {
-	ring := l.file.Keyring()
-	epoch, isStored := ring.Get(number)
-	return isStored && slices.ContainsFunc(ring.List(), func(earlier keyring.EpochInfo) bool {
-		return earlier.Number < number && isTooOld(epoch.Created, earlier.Created, now)
-	})
-}
-
 // HighestRevokedKeeperEpoch returns the highest epoch number seen from a revoked keeper. The next epoch must have a
 // higher number, because some nodes may have installed that epoch.
 func (l *Ledger) HighestRevokedKeeperEpoch() uint64 {
