@@ -107,6 +107,8 @@ func (h *host) isJustified(code string, at *host) bool {
 		return h.hasTrouble(isolated | impaired)
 	case "tcp-blocked":
 		return h.IsBehindNAT || h.hasTrouble(isolated)
+	case "quarantine": // a round trip takes the whole probe timeout, so each lost probe causes a false report
+		return w.traits.roundTrip >= time.Second && w.traits.lossRate > 0
 	case "old-agent", "held-back":
 		return w.traits.oldProtocol > 0
 	}
@@ -130,12 +132,21 @@ func (h *host) lastRun(program string) *run {
 func (h *host) hasLateRun() bool {
 	latest := make(map[string]int)
 	for _, r := range h.started {
-		if r.ltime < latest[r.program] {
+		if r.ltime < latest[r.program] || h.mayFollowLostRun(r) {
 			return true
 		}
 		latest[r.program] = r.ltime
 	}
 	return false
+}
+
+// mayFollowLostRun reports whether the agent may have queued a later event before r, and has ended before that run
+// began. handlers.md calls r late then too.
+func (h *host) mayFollowLostRun(r *run) bool {
+	return slices.ContainsFunc(h.world.events, func(later *event) bool {
+		return later.name == r.program && later.number > r.input && later.firedAt.Before(r.startedAt) &&
+			len(h.runs[runKey{r.program, later.number}]) == 0 && h.hadTrouble(down, later.firedAt)
+	})
 }
 
 // mayWarnOfFailure reports whether the latest result that the agent has of a handler may be a failure.
