@@ -39,11 +39,23 @@ func (w *world) healingTime() time.Duration {
 func (w *world) awaitHealing() {
 	begun, limit := time.Now(), w.healingTime()
 	isOld := func(h *host) bool { return h.excuseOutsider(begun) == "" }
-	w.awaitPromise("the cluster heals in time", limit, func() error {
+	w.awaitPromise("the cluster heals in time", limit+w.timeLostToDeadHost(), func() error {
 		return w.verifyAgreement(w.membersWhere(isOld))
 	})
 	w.tally.Healings[limit] = append(w.tally.Healings[limit], time.Since(begun))
 	w.logf("the cluster has healed after %v", time.Since(begun))
+}
+
+// timeLostToDeadHost returns how long a temporary host that has just died may delay the rotation after wrong clocks.
+// networks.md excludes that timer from the healing time.
+func (w *world) timeLostToDeadHost() time.Duration {
+	const stepDeadline = 20 * time.Second
+	since := time.Now().Add(-stepDeadline)
+	hasJustDied := func(h *host) bool { return h.hasTrouble(temporary) && h.isOff && !h.hasAlwaysHad(down, since) }
+	if w.admin.hadTrouble(wrongClock, since) && slices.ContainsFunc(w.hosts, hasJustDied) {
+		return stepDeadline
+	}
+	return 0
 }
 
 // verifyAgreement returns an error unless the hosts agree on each other, their tags, the epoch in use, the stored
