@@ -31,7 +31,7 @@ func awaitActiveOutput(t *testing.T, r *Runner, text string) {
 func deliver(r *Runner, e Event) {
 	if e.Kind == KindValue {
 		r.SetValues([]Event{e})
-		r.queueDueValues()
+		r.queueDueValues(map[refusedValue]bool{})
 	} else {
 		r.Dispatch(e)
 	}

@@ -67,8 +67,6 @@ type valueSchedule struct {
 	currentEvents atomic.Pointer[[]Event]
 	wake          chan struct{} // signals that a run may be due
 
-	refused map[refusedValue]bool // recorded refusals; only scheduleValues uses it
-
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
 
@@ -165,6 +163,7 @@ func (w *worker) identifyValue(e Event) reconcile.Value {
 
 // scheduleValues queues the runs for values when they are due, until the Runner stops.
 func (r *Runner) scheduleValues() {
+	refused := make(map[refusedValue]bool)
 	var due <-chan time.Time
 	for {
 		select {
@@ -179,23 +178,23 @@ func (r *Runner) scheduleValues() {
 			r.saveValues()
 		}
 		due = nil
-		if pause, ok := r.queueDueValues(); ok {
+		if pause, ok := r.queueDueValues(refused); ok {
 			due = time.After(pause)
 		}
 	}
 }
 
 // queueDueValues queues a run for each handler that has to run for a value now. If a later run or write is
-// scheduled, it returns the time until then.
-func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
+// scheduled, it returns the time until then. It updates refused, which holds the recorded refusals.
+func (r *Runner) queueDueValues(refused map[refusedValue]bool) (pause time.Duration, isDue bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	var pauses []time.Duration
 	if r.values.isUnsaved.Load() {
 		pauses = append(pauses, saveRetryInterval)
 	}
-	recorded := r.values.refused
-	r.values.refused = make(map[refusedValue]bool)
+	recorded := maps.Clone(refused)
+	clear(refused)
 	for _, value := range r.values.listCurrentValues() {
 		sequence := r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(value) {
@@ -205,7 +204,7 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 				if !recorded[key] && !w.values.Progress(e.Name).HasCompleted(w.identifyValue(e)) {
 					w.recordRefusal(r, e, refusal)
 				}
-				r.values.refused[key], pauses = true, append(pauses, signersRetryInterval)
+				refused[key], pauses = true, append(pauses, signersRetryInterval)
 				continue
 			}
 			e.sequence = sequence

@@ -138,7 +138,7 @@ func TestQueuedRunForAValueDoesNotUndoALaterEvent(t *testing.T) {
 	r.Dispatch(deployEvent("", 2)) // its result blocks the handler
 	r.Dispatch(deployEvent("good", 3))
 	r.SetValues([]Event{deployValue("bad", 1)})
-	r.queueDueValues()
+	r.queueDueValues(map[refusedValue]bool{})
 	close(isQueued)
 	if why := receive(t, drops); !errors.Is(why, ErrSuperseded) || len(results) != 2 {
 		t.Errorf("got %v after %d runs, want ErrSuperseded after the runs for both events", why, len(results))
@@ -158,7 +158,7 @@ func TestEventCompletesAnEarlierValueWithItsTextAlsoAfterARestart(t *testing.T) 
 	receive(t, results)
 	restarted := launch(t, config)
 	restarted.SetValues([]Event{deployValue("v1", 1)})
-	restarted.queueDueValues()
+	restarted.queueDueValues(map[refusedValue]bool{})
 	restarted.Dispatch(deployEvent("v2", 3))
 	if got := receive(t, results); got.Stdout.String() != "v2\n" {
 		t.Errorf("got a run for %q, want only the run for the next event", got.Stdout)
