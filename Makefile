@@ -173,13 +173,13 @@ kernels: ## Run demo and escape tests on the kernels of Debian 11, 12 and 13
 .PHONY: fuzz
 fuzz: ## Fuzz every parser for FUZZTIME each (default 10s)
 	@set -e; \
-	list=$$($(GO) test -list '^Fuzz' ./...); \
+	list=$$($(TEST) -list '^Fuzz' ./...); \
 	targets=$$(echo "$$list" | awk '/^Fuzz/ { found[n++] = $$1 } \
 		/^ok/ { for (i = 0; i < n; i++) print $$2, found[i]; n = 0 }'); \
 	test -n "$$targets" || { echo "no fuzz targets found"; exit 1; }; \
 	echo "$$targets" | while read -r package target; do \
 		echo "fuzzing $$target of $$package for $(FUZZTIME)"; \
-		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package"; \
+		$(TEST) -timeout 0 -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 50x "$$package"; \
 	done
 
 # It compiles a changed copy of one package for each threat in docs/internals/threats.md.
@@ -273,16 +273,17 @@ container: enter ## The demo and the short tests pass in a container; needs root
 manual: ## The commands of the manual work on hosts with systemd; needs root
 	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
-RELEASE_PARTS := platforms wine reproducible secretmemory races container manual installed defences fuzz search
+RELEASE_PARTS := races secretmemory container fuzz manual installed wine platforms reproducible defences search
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
+# Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
 .PHONY: release-check
 release-check: ## Run the slow checks as root, before a release
 	@for part in $(RELEASE_PARTS); do \
 		begin=$$(date +%s); result=passed; machine=complete; \
 		if [ $$part = container ]; then machine=; fi; \
 		if [ $$part = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
-		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2s; then result=FAILED; failed=yes; fi; \
+		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2000x; then result=FAILED; failed=yes; fi; \
 		summary="$$summary$$part: $$result ($$(($$(date +%s) - begin)) s)\n"; \
 	done; printf '%b' "$$summary"; test -z "$$failed"
 	@echo "release-check passed"
