@@ -127,7 +127,8 @@ func (s *service) listStoppedHosts() (all []*secgossipv1.RotationProgress) {
 	for _, m := range s.Node.Members() {
 		if m.State == secgossip.StateAway && m.Status == secgossip.StatusLeft {
 			all = append(all, &secgossipv1.RotationProgress{
-				Node: m.Name, State: "unreachable", Detail: "was stopped, and fetches the epoch by itself when it is back",
+				Node: m.Name, State: "unreachable",
+				Detail: "was stopped, and fetches the epoch by itself when it is back",
 			})
 		}
 	}
