@@ -134,7 +134,8 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 			t.Errorf("after five seconds b holds %q, want %q", got, "2*")
 		}
 		c.wantConverged(a, b, d)
-		if n := len(lines(log, "level=ERROR")) + len(lines(log, "level=WARN")); n > 0 {
+		// A member may still suspect b because of the crash.
+		if n := len(lines(log, "level=ERROR")) + len(lines(log, "level=WARN")); n > log.count("Refuting a suspect") {
 			t.Errorf("b complained about what is normal:\n%s", log.buffer.String())
 		}
 	})
