@@ -12,7 +12,7 @@ import (
 // keep their content. Other files must only stay, because a repeated block may issue a new identity or backup.
 const listPossessions = `cd /
 folders='root etc/secgossip etc/serf etc/systemd/system'
-find $folders -type f ! -name '*.tmp-*' 2>/dev/null
+find $folders -type f ! -name '*.tmp-*' ! -name '*.new' 2>/dev/null
 find $folders -type f \( -name '*.pass' -o -name '*.yaml' -o -name '*.json' -o -name '*.service' \) \
 	-exec sha256sum {} + 2>/dev/null
 systemctl is-active --quiet secgossip && echo 'a running agent'
