@@ -60,7 +60,7 @@ func (w *world) enrollClient(name, grant string) *client {
 // enrollHost invites a host through a keeper and starts its agent. It returns nil if a command fails.
 func (s *step) enrollHost(keeper *host) *host {
 	h := s.newHost()
-	h.IsBehindNAT, keeper.isPinned = s.traits.hasNAT && s.oneIn(2), true
+	h.IsBehindNAT, h.inviter, keeper.isPinned = s.traits.hasNAT && s.oneIn(2), keeper, true
 	s.sayf("%s invites %s (behind NAT: %t)", keeper.name, h.name, h.IsBehindNAT)
 	r := s.admin.runCommand("", addressTo(keeper, []string{"invite", h.name})[1:]...)
 	if s.checkCommand(s.admin, keeper, "invite", r); r.code == 0 {

@@ -20,6 +20,7 @@ const (
 	hostEvicted    excuse = "stolen.md: Within a second, members refuse the host's keys under any name."
 	clientEvicted  excuse = "stolen.md: Each host that is listed as `confirmed` now refuses the client."
 	issuerEvicted  excuse = "remove-host.md: so it lists their hosts only after the renewal."
+	signerRevoked  excuse = "protocol.md: **Signatures of a revoked issuer** are refused, whenever they were made."
 	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
 	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
 	eventHeldUp    excuse = "handlers.md: for a missing event or payload, and then continues without it."

@@ -73,6 +73,11 @@ func (h *host) excuseCertificate(since time.Time) excuse {
 	}))
 }
 
+// excuseReplies returns an excuse if clients may refuse the replies of the host, because its inviter was evicted.
+func (h *host) excuseReplies(since time.Time) excuse {
+	return signerRevoked.onlyIf(h.inviter != nil && h.inviter.eviction != nil && h.excuseCertificate(since) != "")
+}
+
 // excuseKeepers returns an excuse unless the host has reached a healthy keeper.
 func (h *host) excuseKeepers(since time.Time) excuse {
 	isHealthy := func(keeper *host) bool { return h.excusePath(keeper, since) == "" }
@@ -125,7 +130,7 @@ func (w *world) checkAnswers(command string, at *host, f filter, r result, silen
 	for _, h := range w.members {
 		if always, _ := f.matchHost(h, r.begunAt.Add(-w.healingTime())); always {
 			e := cmp.Or(at.excusePath(h, r.begunAt), agentIsOff.onlyIf(at.hadTrouble(lostAnswers, r.begunAt)),
-				cmp.Or(excuses...))
+				h.excuseReplies(r.begunAt), cmp.Or(excuses...))
 			w.expectUnlessf(e, "healthy hosts answer", !slices.Contains(silent, h.name),
 				"%s at %s lacks %s: %v", command, at.name, h.name, r)
 		}

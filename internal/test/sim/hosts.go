@@ -19,6 +19,7 @@ type host struct {
 	isPinned     bool // another step depends on the host, so no step evicts or restores it before the next recovery
 	mayBeExpired bool // it has missed its renewal while weeks passed, and no recovery has followed
 	eviction     *eviction
+	inviter      *host // the keeper that has signed its first certificate; nil for the root key
 
 	agent     *kernel.Process
 	endedAt   time.Time // of the agent; zero while it runs

@@ -71,7 +71,7 @@ func (r *release) excuseHost(h *host) excuse {
 	for _, agent := range h.world.listAgents(r.agent, r.begunAt) {
 		e = cmp.Or(e, agent.excusePath(h, r.begunAt))
 	}
-	return e
+	return cmp.Or(e, h.excuseReplies(r.begunAt))
 }
 
 // excuseOrder returns the reason why a release may have a higher Lamport time than a later release.
