@@ -117,3 +117,25 @@ func (s *step) administerFarKeepers() {
 	}
 	s.users.Wait()
 }
+
+// evictWithRivalKeeper evicts hosts at a keeper that is briefly cut off, while the other keeper rotates. The rival's
+// epoch wins half of these ties, and the evicted host has that epoch.
+func (s *step) evictWithRivalKeeper() {
+	s.foundCluster(plainTraits(3, 2))
+	rival, keeper := s.members[0], s.members[1]
+	for range 20 {
+		h := s.enrollHost(rival)
+		time.Sleep(2 * s.healingTime())
+		_, before := keeper.listEpochs()
+		s.cutOffDuring(keeper, func() {
+			s.users.Go(func() { s.callAgent(s.admin, rival, "keys", "rotate") })
+			s.users.Go(func() { s.evictIdentity(s.beginHostEviction(h), keeper) })
+			time.Sleep(3 * time.Second)
+		})
+		s.users.Wait()
+		if _, after := keeper.listEpochs(); after.Number > before.Number+1 {
+			return
+		}
+	}
+	s.failf("evictions replace the key at once", "got no second rotation in 20 ties, want one after each lost tie")
+}

@@ -55,8 +55,19 @@ func (r *Rotator) rotateAfterRevocation(ctx context.Context) (own replacement, e
 		}
 	})
 	own.confirmed = slices.Compact(slices.Sorted(slices.Values(own.confirmed)))
+	if err == nil && r.hasLostToRival(own.Rotation) {
+		return own, fmt.Errorf("%w at another keeper", ErrRotating)
+	}
 	if err == nil && ctx.Err() == nil {
 		r.lastReplacement.Store(new(own))
 	}
 	return own, err
+}
+
+// hasLostToRival reports whether the epoch of a keeper that lacked a revocation has replaced the epoch of a rotation.
+// The revoked identity may have that epoch.
+func (r *Rotator) hasLostToRival(own Rotation) bool {
+	sum, _ := r.revocations.Checksum()
+	primary := r.ledger.PrimaryEpoch()
+	return r.fingerprintOf(primary) != own.Fingerprint && r.ledger.InstallStatement(primary).RevocationsDigest != sum
 }
