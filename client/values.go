@@ -60,7 +60,7 @@ type HostProgress struct {
 	// MayHaveNotes is true for the state "done", unless the host has reported that its runs have no notes.
 	MayHaveNotes bool
 
-	verdictPart
+	verdictPart //lint:ignore U1000 used through package private
 }
 
 // Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.

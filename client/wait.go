@@ -36,7 +36,7 @@ type WaitOptions struct {
 	// OnNotice, if not nil, is called on the calling goroutine with each Notice about a host.
 	OnNotice func(node string, notice Notice)
 
-	waitPart
+	waitPart //lint:ignore U1000 used through package private
 }
 
 type waitPart = private.Part[commandWait]

@@ -51,7 +51,7 @@ type ValueProgress struct {
 	LastFailure string
 	FailedText  []byte
 
-	progressPart
+	progressPart //lint:ignore U1000 used through package private
 }
 
 type progressPart = private.Part[runningInput]
