@@ -119,8 +119,7 @@ func (f *Finder) Run(ctx context.Context) {
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRejoinIntervals &&
-				!f.isAlone() && f.members.transport.IsStarved(time.Now()) {
+			if omitted++; omitted < starvedRejoinIntervals && f.mustSaveCPU() {
 				continue
 			}
 			omitted = 0
@@ -142,6 +141,12 @@ func (f *Finder) Run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// mustSaveCPU reports whether this node makes fewer attempts. A small cluster keeps its healing time, because a single
+// pause of a host also counts as a lack of CPU time.
+func (f *Finder) mustSaveCPU() bool {
+	return f.members.IsStarved(time.Now()) && !f.isAlone() && len(f.config.Roster.ValidPeers()) > smallCluster
 }
 
 // rejoinKnownNodes tries the nodes of an earlier run. It stops when a node is reached, a node has joined this

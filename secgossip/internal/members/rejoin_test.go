@@ -170,14 +170,14 @@ func TestAbsentMemberThatSendsPacketsIsAskedForAnAliveMessage(t *testing.T) {
 }
 
 // A hundred agents that start on one host must not starve each other with join attempts. An agent that is
-// alone keeps trying.
+// alone or in a small cluster keeps trying. An agent that is alone also tries each known node at its start.
 func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 	for _, row := range []struct {
 		starved, alone bool
-		tries          int
-	}{{false, false, 50}, {true, false, 5}, {true, true, 50}} {
+		hosts, tries   int
+	}{{false, false, 9, 50}, {true, false, 9, 5}, {true, true, 9, 55}, {true, false, 8, 50}} {
 		synctest.Test(t, func(t *testing.T) {
-			f, c := newTestFinder(t.TempDir(), "b", "d")
+			f, c := newTestFinder(t.TempDir(), []pki.Name{"b", "d", "e", "f", "g", "h", "i", "j"}[:row.hosts-1]...)
 			c.isStarved = row.starved
 			c.setStatus("b", StatusAlive)
 			c.setStatus("d", StatusFailed)
@@ -191,7 +191,7 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if got := len(c.triedAddresses); got < row.tries-1 || got > row.tries+2 {
-				t.Errorf("starved %t, alone %t: %d tries, want %d", row.starved, row.alone, got, row.tries)
+				t.Errorf("got %d tries, want %+v", got, row)
 			}
 			cancel()
 		})
