@@ -27,11 +27,12 @@ func TestEachRemovalFailsItsTest(t *testing.T) {
 	programDir := t.TempDir()
 	originals := make(map[string]string) // test programs without a removal, by package folder
 	for _, r := range chosen {
+		dir := r.packageDir()
+		if originals[dir] == "" {
+			originals[dir] = compileTests(t, dir, filepath.Join(programDir, strconv.Itoa(len(originals))+".test"))
+		}
 		t.Run(r.id, func(t *testing.T) {
-			dir := r.packageDir()
-			if originals[dir] == "" {
-				originals[dir] = compileTests(t, dir, filepath.Join(programDir, strconv.Itoa(len(originals))+".test"))
-			}
+			t.Parallel()
 			switch verdict, output := runTest(originals[dir], dir, r.test); verdict {
 			case "PASS":
 			case "SKIP":
