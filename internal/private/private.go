@@ -7,11 +7,11 @@ package private
 // Part holds the private part of a public type.
 type Part[T any] struct{ value T }
 
-func (p Part[T]) get() T    { return p.value }
-func (p *Part[T]) edit() *T { return &p.value }
+func (p Part[T]) copyPart() T   { return p.value }
+func (p *Part[T]) editPart() *T { return &p.value }
 
 // Get returns a copy of the private part of owner.
-func Get[T any](owner interface{ get() T }) T { return owner.get() }
+func Get[T any](owner interface{ copyPart() T }) T { return owner.copyPart() }
 
 // Edit returns a pointer to the private part of owner.
-func Edit[T any](owner interface{ edit() *T }) *T { return owner.edit() }
+func Edit[T any](owner interface{ editPart() *T }) *T { return owner.editPart() }
