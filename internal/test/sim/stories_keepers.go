@@ -151,3 +151,25 @@ func newWorstDayStory(procedure func(*step)) func(*step) {
 		s.awaitPromise("late hosts join", goodHealingTime, func() error { return s.verifyAgreement(s.members) })
 	}
 }
+
+// rotateAtTwoKeepers lets two keepers create epochs with one number. Both commands must name the epoch that wins.
+func (s *step) rotateAtTwoKeepers() {
+	s.foundCluster(plainTraits(3, 2))
+	time.Sleep(s.healingTime())
+	var results [2]result
+	s.cutOffDuring(s.members[1], func() {
+		for i := range results {
+			s.users.Go(func() { results[i] = s.callAgent(s.admin, s.members[i], "keys", "rotate") })
+		}
+		time.Sleep(3 * time.Second)
+	})
+	s.users.Wait()
+	time.Sleep(s.healingTime())
+	_, want := s.members[2].listEpochs()
+	for _, r := range results {
+		var got struct{ Fingerprint string }
+		if !r.decodeJSON(&got) || got.Fingerprint != want.Fingerprint {
+			s.failf("one epoch is in use", "got %v, want the fingerprint %s", r, want.Fingerprint)
+		}
+	}
+}

@@ -41,6 +41,7 @@ func listStories() map[string]func(*step) {
 		"stolen-invitation":        theftStory(stolenInvitation, false),
 		"stolen-keeper-forges":     (*step).forgeWithKeeperKeys,
 		"far-keepers":              (*step).administerFarKeepers,
+		"rotation-with-a-rival":    (*step).rotateAtTwoKeepers,
 		"eviction-with-a-rival":    (*step).evictWithRivalKeeper,
 		"stolen-keeper":            (*step).stealKeeperOfNewCluster,
 		"keeper-misses-root-key":   (*step).replaceRootKeyWithoutKeeper,

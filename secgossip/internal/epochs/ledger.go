@@ -473,7 +473,7 @@ func (l *Ledger) addOwnEpoch(s *Statement, secret *keyring.Secret) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, isTaken := l.file.Keyring().Get(s.Number); isTaken {
-		return fmt.Errorf("%w at another keeper", ErrRotating)
+		return errRivalRotation
 	}
 	return l.updateLocked(func(k *keyring.Keyring) error {
 		return addEpoch(k, keyring.Epoch{Number: s.Number, Created: s.IssuedAt, Statement: body, Secret: secret})

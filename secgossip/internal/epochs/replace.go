@@ -55,8 +55,8 @@ func (r *Rotator) rotateAfterRevocation(ctx context.Context) (own replacement, e
 		}
 	})
 	own.confirmed = slices.Compact(slices.Sorted(slices.Values(own.confirmed)))
-	if err == nil && r.hasLostToRival(own.Rotation) {
-		return own, fmt.Errorf("%w at another keeper", ErrRotating)
+	if err == nil && r.hasLostToRival() {
+		return own, errRivalRotation
 	}
 	if err == nil && ctx.Err() == nil {
 		r.lastReplacement.Store(new(own))
@@ -64,10 +64,10 @@ func (r *Rotator) rotateAfterRevocation(ctx context.Context) (own replacement, e
 	return own, err
 }
 
-// hasLostToRival reports whether the epoch of a keeper that lacked a revocation has replaced the epoch of a rotation.
+// hasLostToRival reports whether the primary epoch comes from another keeper that lacked a revocation.
 // The revoked identity may have that epoch.
-func (r *Rotator) hasLostToRival(own Rotation) bool {
+func (r *Rotator) hasLostToRival() bool {
 	sum, _ := r.revocations.Checksum()
-	primary := r.ledger.PrimaryEpoch()
-	return r.fingerprintOf(primary) != own.Fingerprint && r.ledger.InstallStatement(primary).RevocationsDigest != sum
+	install := r.ledger.InstallStatement(r.ledger.PrimaryEpoch())
+	return install.Keeper != string(r.config.Name) && install.RevocationsDigest != sum
 }
