@@ -21,11 +21,10 @@ func (p *process) handleRevocations(revocations []secgossip.Revocation) {
 			Action: "revocation", Actor: revocation.Keeper, Name: revocation.Name, Detail: detail,
 		})
 	}
-	p.runInBackground(p.forwardTrust)
+	p.runInBackground(p.applyTrustChange)
 }
 
-// handleNewTrustList records a new trust list in the audit log, and sends it to the runner. It also wakes the
-// renewer, because the list may have invalidated the issuer of this node's certificate.
+// handleNewTrustList records a new trust list in the audit log, and sends it to the runner.
 func (p *process) handleNewTrustList() {
 	trust := p.identity.Trust
 	list := trust.CombinedTrustList()
@@ -34,16 +33,14 @@ func (p *process) handleNewTrustList() {
 		name := fmt.Sprintf("%x", id)
 		p.audits.addRecord(audit.Record{Action: "trust-list", Actor: "root", Name: name, Detail: detail})
 	}
-	p.runInBackground(func() {
-		p.forwardTrust()
-		pace.WakeLoop(p.renewNow)
-	})
+	p.runInBackground(p.applyTrustChange)
 }
 
-// forwardTrust sends new revocations and trust lists to the runner, so that queued events of revoked clients
-// do not run.
-func (p *process) forwardTrust() {
+// applyTrustChange sends new revocations and trust lists to the runner, so that queued events of revoked clients
+// do not run. It then wakes the renewer, because the issuer of this node's certificate may be revoked.
+func (p *process) applyTrustChange() {
 	if err := p.runner.sendTrust(); err != nil && p.ctx.Err() == nil {
 		p.logger.Warn("cannot send revocations to the runner", "error", err)
 	}
+	pace.WakeLoop(p.renewNow)
 }

@@ -173,3 +173,15 @@ func (s *step) rotateAtTwoKeepers() {
 		}
 	}
 }
+
+// renewAfterEviction evicts the keeper that has signed a host's certificate. The host must replace that certificate at
+// once, because clients refuse it.
+func (s *step) renewAfterEviction() {
+	s.foundCluster(plainTraits(3, 2))
+	keeper, inviter := s.members[0], s.members[1]
+	h := s.enrollHost(inviter)
+	s.mustGrow(h)
+	time.Sleep(2 * s.healingTime())
+	s.evictIdentity(s.beginHostEviction(inviter), keeper)
+	s.awaitPromise(commandsWork, 2*time.Second, func() error { return s.verifySameMembers([]*host{keeper, h}) })
+}

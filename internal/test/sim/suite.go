@@ -42,6 +42,7 @@ func listStories() map[string]func(*step) {
 		"stolen-keeper-forges":     (*step).forgeWithKeeperKeys,
 		"far-keepers":              (*step).administerFarKeepers,
 		"rotation-with-a-rival":    (*step).rotateAtTwoKeepers,
+		"inviter-is-evicted":       (*step).renewAfterEviction,
 		"eviction-with-a-rival":    (*step).evictWithRivalKeeper,
 		"stolen-keeper":            (*step).stealKeeperOfNewCluster,
 		"keeper-misses-root-key":   (*step).replaceRootKeyWithoutKeeper,
