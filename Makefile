@@ -273,7 +273,8 @@ container: enter ## The demo and the short tests pass in a container; needs root
 manual: ## The commands of the manual work on hosts with systemd; needs root
 	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
-RELEASE_PARTS := races secretmemory container fuzz manual installed wine platforms reproducible defences search
+# The search comes first, because its inputs are new in each run. So it is the most likely part to find a fault.
+RELEASE_PARTS := search races secretmemory container fuzz manual installed wine platforms reproducible defences
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 # Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
@@ -290,9 +291,9 @@ release-check: ## Run the slow checks as root, before a release
 
 .PHONY: search
 search:
-	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
+	@$(MAKE) --no-print-directory simulate SIM='-new 1000'
 	bin/sim/simulator -all
-	bin/sim/simulator -new 1000
+	bin/sim/simulator -seeds 1-100 -replay
 
 .PHONY: fmt
 fmt: ## All files are formatted
