@@ -58,7 +58,8 @@ type Gossip interface {
 type ownReport struct {
 	number     uint64
 	reportedAt time.Time
-	keys       string // joined keys of the reported problems; a change triggers a new report
+	staleUntil time.Time // until then, a member may still show an earlier report with problems
+	keys       string    // joined keys of the reported problems; a change triggers a new report
 }
 
 // report is the latest report of another host.
@@ -98,14 +99,17 @@ func New(config Config) *Exchange {
 }
 
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
-// texts may vary. While there are problems, it also repeats the report every repeatEvery, and after a member
-// has joined. joined is the time of the latest join.
+// texts may vary. It also repeats the report every repeatEvery, and after a member has joined. It repeats an empty
+// report only until the last problems have expired. joined is the time of the latest join.
 func (e *Exchange) Report(keys []string, own []problem.Problem, joined time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now, names := time.Now(), strings.Join(keys, "\n")
 	isKnown := now.Sub(e.localReport.reportedAt) < repeatEvery && !joined.After(e.localReport.reportedAt)
-	if names == e.localReport.keys && (len(own) == 0 || isKnown) {
+	if len(own) > 0 {
+		e.localReport.staleUntil = now.Add(reportLifetime)
+	}
+	if names == e.localReport.keys && (isKnown || now.After(e.localReport.staleUntil)) {
 		return
 	}
 	e.localReport.keys, e.localReport.reportedAt = names, now

@@ -226,3 +226,21 @@ func TestCodeReachesOtherHostsWhateverTheText(t *testing.T) {
 type bootNonce [wire.BootSize]byte
 
 func (b bootNonce) Boot() [wire.BootSize]byte { return b }
+
+func TestLostEmptyReportIsRepeatedUntilTheProblemsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(cluster)
+		a, b := c.start("a", 1), c.start("b", 1)
+		a.acceptReport(c.report(b, "disk full"))
+		c.report(b, "") // lost
+		time.Sleep(repeatEvery)
+		a.acceptReport(c.report(b, ""))
+		if got := a.RemoteProblems(); len(got) != 0 {
+			t.Errorf("got %+v, want no problem", got)
+		}
+		time.Sleep(reportLifetime)
+		if c.report(b, "") != nil {
+			t.Error("got a report after the problems have expired, want none")
+		}
+	})
+}
