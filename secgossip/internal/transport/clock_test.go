@@ -129,6 +129,16 @@ func TestHostWithAWrongClockIsReachedAfterAClockReading(t *testing.T) {
 	}
 }
 
+func wantSyncAfterOneRefusal(t *testing.T, a, b *node) {
+	t.Helper()
+	if _, err := a.Sync(t.Context(), b.address()); err != nil {
+		t.Errorf("got %v, want a sync", err)
+	}
+	if got := time.Duration(b.untimelyOffset.Load()).Round(time.Minute); got != time.Hour {
+		t.Errorf("got a refused preamble that is %v ahead, want an hour", got)
+	}
+}
+
 // The peer's clock was set after the reading. The second dial uses the cluster time and succeeds.
 func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -137,12 +147,7 @@ func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * challengeInterval)
 		b.clockOffset.Store(int64(0))
-		if _, err := a.Sync(t.Context(), b.address()); err == nil {
-			t.Error("a preamble an hour ahead is accepted")
-		}
-		if _, err := a.Sync(t.Context(), b.address()); err != nil {
-			t.Errorf("the next one is not: %v", err)
-		}
+		wantSyncAfterOneRefusal(t, a, b)
 	})
 }
 
@@ -151,12 +156,7 @@ func TestOutdatedClusterTimeCostsOneDial(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.clusterAhead.Store(int64(time.Hour))
-		if _, err := a.Sync(t.Context(), b.address()); err == nil {
-			t.Error("a preamble an hour ahead is accepted")
-		}
-		if _, err := a.Sync(t.Context(), b.address()); err != nil {
-			t.Errorf("the second dial: %v", err)
-		}
+		wantSyncAfterOneRefusal(t, a, b)
 	})
 }
 

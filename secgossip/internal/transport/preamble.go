@@ -27,6 +27,12 @@ func (t *Transport) estimateClock(want pki.Name, clock *clockReading) time.Time 
 	return t.parts.Clock.Cluster()
 }
 
+// isEstimateOutdated reports whether a refusal has changed the result of estimateClock so much that the node may accept
+// the next preamble.
+func (t *Transport) isEstimateOutdated(want pki.Name, estimate time.Time) bool {
+	return t.estimateClock(want, t.clockOf(want)).Sub(estimate).Abs() > wire.PreambleTolerance
+}
+
 // newPreamble returns a preamble with the time now for the node want, or for the endpoint if want is empty.
 func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, now time.Time) wire.Preamble {
 	target := wire.EndpointTarget(endpoint)
