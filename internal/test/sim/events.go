@@ -93,7 +93,8 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 		return !e.isFor(s.findHost(name))
 	})
 	s.checkAnswers("event --wait", at, e.filter, r, silent,
-		clientEvicted.onlyIf(c.eviction != nil), payloadIsLate.onlyIf(isTooShort))
+		clientEvicted.onlyIf(c.eviction != nil), payloadIsLate.onlyIf(isTooShort),
+		eventHeldUp.onlyIf(wait == waitReceived && s.mayFollowLostPayload(e)))
 	switch {
 	case wait == waitDone:
 		s.checkDone(e, report.Hosts, r)
@@ -188,6 +189,16 @@ func (h *host) checkOrder(e *event, r *run) {
 	if i >= 0 && excuse == eventHeldUp && h.started[i].ltime-r.ltime > 1000 { // the same second may cause no mark
 		kernel.Outside(func() { go h.checkLateNote(e, r, description) })
 	}
+}
+
+// mayFollowLostPayload reports whether hosts may hold e back for the large payload of an earlier event, whose origin
+// has become unreachable. delivery.md limits that hold to 10 s.
+func (w *world) mayFollowLostPayload(e *event) bool {
+	const maxHoldTime = 10 * time.Second
+	return slices.ContainsFunc(w.events, func(earlier *event) bool {
+		return earlier.number < e.number && e.firedAt.Sub(earlier.firedAt) < maxHoldTime &&
+			len(earlier.payload) > maxInlinePayload && earlier.origin.hadTrouble(unreachable, earlier.firedAt)
+	})
 }
 
 // hadTrouble reports whether a host or the origin of the event has had any of the troubles since the event was fired.

@@ -72,7 +72,8 @@ func (s *step) nurseValues(begun time.Time) error {
 	}
 	keeper := s.members[0]
 	report, r := s.askStatus(keeper)
-	s.expectf("status is true", report.hasWarning(keeper, open.host, "") || !errors.Is(s.verifyValues(), open),
+	isTrue := report.hasWarning(keeper, open.host, "") || !errors.Is(s.verifyValues(), open)
+	s.expectUnlessf(open.host.excuseOutsider(time.Now().Add(-valueTime)), "status is true", isTrue,
 		"after %v, %v, without a warning: %v", valueTime, err, r)
 	for _, h := range s.members {
 		last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0])
