@@ -160,17 +160,17 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 // each member that has not left for good, ordered by name. Each host signs its answer. A Client from OpenSocket gets
 // only the entry of its own host.
 func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
-	hosts, err := (&conversation{client: c}).askProgress(ctx, value, 0)
+	hosts, err := (&conversation{client: c}).askProgress(ctx, value)
 	return sortProgress(hosts), c.replaceErrorIfClosed(err)
 }
 
-// askProgress implements Progress. A timeout of zero selects the default.
-func (c *conversation) askProgress(ctx context.Context, value *secgossipv1.Value, timeout time.Duration) (
+// askProgress implements Progress.
+func (c *conversation) askProgress(ctx context.Context, value *secgossipv1.Value) (
 	_ map[string]HostProgress, err error,
 ) {
 	var asked question.Answers[*secgossipv1.ValueProgress]
 	if c.client.operator != nil {
-		if asked, err = question.Ask(ctx, c.send, question.Value{Name: value.GetName(), Timeout: timeout}); err != nil {
+		if asked, err = question.Ask(ctx, c.send, question.Value{Name: value.GetName()}); err != nil {
 			return nil, err
 		}
 	}

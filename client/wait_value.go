@@ -18,9 +18,6 @@ import (
 )
 
 const (
-	// replacedTimeout is how long hosts have to report their progress with a value that was replaced.
-	replacedTimeout = 500 * time.Millisecond
-
 	// maxFailureAge is the age above which a reported failure is checked again, because the host repeats the run.
 	maxFailureAge = time.Second
 
@@ -105,18 +102,18 @@ func (w *valueWait) awaitHosts(ctx context.Context, deadline time.Time) error {
 	err := await.Wait(ctx, waitAgent{conversation: w.conversation, value: w.value}, w, deadline)
 	switch hasOldFailure := len(w.failures) > 0 && time.Since(w.firstFailureAt) > maxFailureAge; {
 	case errors.Is(err, ErrValueReplaced):
-		return cmp.Or(w.askAgain(ctx, replacedTimeout), err)
+		return cmp.Or(w.askAgain(ctx), err)
 	case err != nil && len(w.hosts) == 0:
 		w.hosts = earlier
 	case err == nil && (len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure || w.lacksHost()):
-		return w.askAgain(ctx, 0) // the collected results may be incomplete or outdated
+		return w.askAgain(ctx) // the collected results may be incomplete or outdated
 	}
 	return err
 }
 
 // askAgain replaces the results with the present answers of all hosts.
-func (w *valueWait) askAgain(ctx context.Context, timeout time.Duration) error {
-	hosts, err := w.askProgress(ctx, w.value, timeout)
+func (w *valueWait) askAgain(ctx context.Context) error {
+	hosts, err := w.askProgress(ctx, w.value)
 	if err == nil {
 		w.hosts = hosts
 	}

@@ -103,3 +103,18 @@ func (s *step) restoreInStep(delay time.Duration) {
 	s.users.Wait()
 	s.expectf(rolloutsEndRight, r.report.Stopped, "got %v, want a stop", r.result)
 }
+
+// replaceValueOnSlowLinks replaces a value while a command waits for it. That command must report no host as silent.
+func (s *step) replaceValueOnSlowLinks() {
+	t := plainTraits(3, 1)
+	t.roundTrip = 600 * time.Millisecond
+	s.foundCluster(t)
+	time.Sleep(2 * s.healingTime())
+	r := s.newRelease(bySet, 0)
+	r.duration = 15 * time.Second
+	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
+	s.members[1].awaitNextRun()
+	s.deployRelease(s.admin, s.members[0], s.newRelease(bySet, 0))
+	s.users.Wait()
+	s.expectf("deploys report the truth", r.result.code == exitFailed, "got %v, want a replaced value", r.result)
+}

@@ -112,6 +112,7 @@ func listStories() map[string]func(*step) {
 		"rollout-after-a-failure":     (*step).rollOutAfterFailure,
 		"status-after-half-a-rollout": (*step).askStatusAfterHalfRollout,
 		"failed-host-leaves":          (*step).leaveAfterFailure,
+		"replaced-on-slow-links":      (*step).replaceValueOnSlowLinks,
 		"eviction-in-a-wait":          (*step).evictDuringWait,
 
 		"scale-in-and-out":   (*step).scaleInAndOut,
