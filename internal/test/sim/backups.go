@@ -5,6 +5,7 @@ package sim
 import (
 	"cmp"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/test/sim/kernel"
@@ -44,6 +45,10 @@ func (s *step) restoreHost() {
 	}
 	if h.backup == nil || h.isPinned || h.faults[diskGroup] || s.hadTrouble(wrongClock, time.Now()) {
 		return
+	}
+	hasState := func(m *host) bool { return m != h && !m.knownAt.IsZero() && !m.hadTrouble(wiped, s.recoveredAt) }
+	if h.backup.madeAt.Before(s.recoveredAt) && !slices.ContainsFunc(s.members, hasState) {
+		return // no disk would hold the epoch and the evictions of the last recovery
 	}
 	s.injectFault(h, runGroup, func() {
 		s.injectFault(h, diskGroup, func() { s.injectFault(h, restoreGroup, func() { s.restoreBackup(h, h.backup) }) })
