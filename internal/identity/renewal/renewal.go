@@ -83,7 +83,7 @@ func (r *Renewer) RenewWithRetries(ctx context.Context) bool {
 		if err == nil {
 			return true
 		}
-		pause, shouldLog := tries.planRetry(former, r.Trust.IssuerRevoked(former), time.Now())
+		pause, shouldLog := tries.planRetry(former, time.Now())
 		if shouldLog && ctx.Err() == nil {
 			r.Logger.Warn("no keeper has renewed the certificate of this node yet",
 				"until", former.NotAfter, "error", err)
@@ -139,23 +139,18 @@ type retryState struct {
 }
 
 const (
-	// maxUrgentPause limits the backoff of a node whose certificate has expired or has a revoked issuer.
-	maxUrgentPause = time.Minute
+	// maxPause limits the backoff, so that warnings and refusals end soon after a keeper's return.
+	maxPause = time.Minute
 	// attemptsPerLogMessage is the number of attempts between two log messages after the expiry, about one hour.
 	attemptsPerLogMessage = 60
 )
 
 // planRetry returns the pause before the next attempt, and whether to log the error. The pause starts at a
-// second, because a new agent may not have found a keeper yet. It doubles up to an hour or a sixtieth of the
-// lifetime, which leaves about 20 attempts in the last third. The error is logged once when the pause reaches
+// second, because a new agent may not have found a keeper yet. It doubles up to maxPause or a sixtieth of the
+// lifetime, which leaves at least 20 attempts in the last third. The error is logged once when the pause reaches
 // that limit, and every attemptsPerLogMessage attempts after the expiry.
-func (r *retryState) planRetry(
-	former *pki.Credential, isIssuerRevoked bool, now time.Time,
-) (pause time.Duration, shouldLog bool) {
-	limit, expired := min(former.Term().Life/60, time.Hour), now.After(former.NotAfter)
-	if expired || isIssuerRevoked {
-		limit = min(limit, maxUrgentPause)
-	}
+func (r *retryState) planRetry(former *pki.Credential, now time.Time) (pause time.Duration, shouldLog bool) {
+	limit, expired := min(former.Term().Life/60, maxPause), now.After(former.NotAfter)
 	r.pause = min(max(2*r.pause, time.Second), limit)
 	shouldLog = expired && r.count%attemptsPerLogMessage == 0 || !expired && !r.hasLogged && r.pause == limit
 	r.count++

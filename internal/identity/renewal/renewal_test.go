@@ -24,8 +24,8 @@ func TestRenewalIsTriedOftenEnough(t *testing.T) {
 		now, warned, count := time.Now(), 0, 0
 		former := credentialWithLife(life, life/3, now)
 		for ; now.Before(former.NotAfter); count++ {
-			pause, shouldLog := tries.planRetry(former, false, now)
-			if pause <= 0 || pause > 2*time.Hour || count == 0 && pause > 2*time.Second {
+			pause, shouldLog := tries.planRetry(former, now)
+			if pause <= 0 || pause > time.Minute || count == 0 && pause > 2*time.Second {
 				t.Errorf("life %v: try %d comes after %v", life, count, pause)
 			}
 			if shouldLog {
@@ -45,7 +45,7 @@ func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	start := time.Now()
 	now, former, logged := start, credentialWithLife(30*24*time.Hour, -time.Hour, start), 0
 	for count := 0; now.Before(start.Add(24 * time.Hour)); count++ {
-		pause, shouldLog := tries.planRetry(former, false, now)
+		pause, shouldLog := tries.planRetry(former, now)
 		if pause > time.Minute || count == 0 && !shouldLog {
 			t.Fatalf("try %d: the next comes after %v; logged: %v", count, pause, shouldLog)
 		}
@@ -56,18 +56,6 @@ func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	}
 	if logged < 20 || logged > 30 {
 		t.Errorf("in a day it was logged %d times", logged)
-	}
-}
-
-// Clients refuse a certificate with a revoked issuer, so its node must not wait for an hour after a keeper's return.
-func TestNodeWithARevokedIssuerTriesEveryMinute(t *testing.T) {
-	var tries retryState
-	now := time.Now()
-	former := credentialWithLife(30*24*time.Hour, 20*24*time.Hour, now)
-	for count := range 100 {
-		if pause, _ := tries.planRetry(former, true, now); pause > time.Minute {
-			t.Fatalf("try %d: got a pause of %v, want at most a minute", count, pause)
-		}
 	}
 }
 
