@@ -83,6 +83,33 @@ func TestNewEventWaitsForEventsThatWereLostInAnOutage(t *testing.T) {
 	}
 }
 
+// The network swaps the first event of a run and the repetition of its predecessor.
+func TestFirstEventOfARunWaitsForALatePredecessor(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		_, b, d := c.startThree()
+		f := numberedFiring{operator: c.client("alice", "event:*")}
+		f.fire(b)
+		c.settle()
+		c.isolate(d)
+		f.fire(b)
+		b.crash()
+		c.net.Heal()
+		c.net.Hold()
+		b.start()
+		time.Sleep(500 * time.Millisecond)
+		c.net.TakeHeld()
+		f.fire(b)
+		time.Sleep(10 * time.Millisecond)
+		for _, datagram := range slices.Backward(c.net.TakeHeld()) {
+			c.net.Inject(datagram)
+			time.Sleep(10 * time.Millisecond)
+		}
+		c.net.Release()
+		time.Sleep(6 * time.Second)
+		f.wantOrder(t, d)
+	})
+}
+
 func TestCrashDoesNotSetTheLamportClockBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, alice := c.host("a").start(), c.client("alice", "event:*")

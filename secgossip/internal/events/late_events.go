@@ -45,7 +45,7 @@ func (b *Bus) holdIfBehind(event Event, isRepair bool, sender pki.Name) {
 	case isRepair && (event.Issued.Before(b.startTime) || b.config.Now().Sub(event.Issued) > lateAge):
 		hold = catchUpHold
 	case isRepair && !b.store.hasLaterEvent(event.position),
-		event.position.Sequence == 1 && b.store.isOtherRunWaiting(event.position.Origin):
+		event.position.Sequence == 1 && b.store.hasOtherRun(event.position.Origin): // its predecessor may be late
 		hold = lossHold
 	default:
 		return
@@ -98,11 +98,9 @@ func (s *store) hasWaitingEvents() bool {
 	return s.hasOrigin(func(_ wire.Origin, o *originEvents) bool { return len(o.waitingEvents) > 0 })
 }
 
-// isOtherRunWaiting reports whether the store holds back an event from another run of the same node.
-func (s *store) isOtherRunWaiting(run wire.Origin) bool {
-	return s.hasOrigin(func(other wire.Origin, o *originEvents) bool {
-		return other.Node == run.Node && other != run && len(o.waitingEvents) > 0
-	})
+// hasOtherRun reports whether the store knows another run of the same node.
+func (s *store) hasOtherRun(run wire.Origin) bool {
+	return s.hasOrigin(func(other wire.Origin, _ *originEvents) bool { return other.Node == run.Node && other != run })
 }
 
 func (s *store) hasOrigin(matches func(wire.Origin, *originEvents) bool) bool {
