@@ -273,26 +273,29 @@ container: enter ## The demo and the short tests pass in a container; needs root
 manual: ## The commands of the manual work on hosts with systemd; needs root
 	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/manual
 
-# The search comes first, because its inputs are new in each run. So it is the most likely part to find a fault.
 RELEASE_PARTS := search races secretmemory container fuzz manual installed wine platforms reproducible defences
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 # Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
+# Many parts mostly wait, so the search runs meanwhile at low priority.
 .PHONY: release-check
 release-check: ## Run the slow checks as root, before a release
-	@for part in $(RELEASE_PARTS); do \
+	@mkdir -p bin && : >bin/release-check.txt
+	@check() { \
 		begin=$$(date +%s); result=passed; machine=complete; \
-		if [ $$part = container ]; then machine=; fi; \
-		if [ $$part = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
-		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2000x; then result=FAILED; failed=yes; fi; \
-		summary="$$summary$$part: $$result ($$(($$(date +%s) - begin)) s)\n"; \
-	done; printf '%b' "$$summary"; test -z "$$failed"
+		if [ $$1 = container ]; then machine=; fi; \
+		if [ $$1 = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
+		elif ! TEST_MACHINE=$$machine nice -n $$2 $(MAKE) --no-print-directory $$1 FUZZTIME=2000x; then result=FAILED; fi; \
+		echo "$$1: $$result ($$(($$(date +%s) - begin)) s)" >>bin/release-check.txt; \
+	}; \
+	for part in $(RELEASE_PARTS); do if [ $$part = search ]; then check search 19 & else check $$part 0; fi; done; wait
+	@cat bin/release-check.txt && test "$$(grep -vc FAILED bin/release-check.txt)" = $(words $(RELEASE_PARTS))
 	@echo "release-check passed"
 
 .PHONY: search
 search:
-	@$(MAKE) --no-print-directory simulate SIM='-new 1000'
-	bin/sim/simulator -all
+	@$(MAKE) --no-print-directory simulate SIM=-all
+	bin/sim/simulator -new 1000
 	bin/sim/simulator -seeds 1-100 -replay
 
 .PHONY: fmt
