@@ -90,22 +90,24 @@ func TestFirstEventOfARunWaitsForALatePredecessor(t *testing.T) {
 		f := numberedFiring{operator: c.client("alice", "event:*")}
 		f.fire(b)
 		c.settle()
-		c.isolate(d)
-		f.fire(b)
-		b.crash()
-		c.net.Heal()
-		c.net.Hold()
-		b.start()
-		time.Sleep(500 * time.Millisecond)
-		c.net.TakeHeld()
-		f.fire(b)
-		time.Sleep(10 * time.Millisecond)
-		for _, datagram := range slices.Backward(c.net.TakeHeld()) {
-			c.net.Inject(datagram)
+		for range 20 { // in most rounds, a stream repairs the loss first
+			c.isolate(d)
+			f.fire(b)
+			b.crash()
+			c.net.Heal()
+			c.net.Hold()
+			b.start()
+			time.Sleep(500 * time.Millisecond)
+			c.net.TakeHeld()
+			f.fire(b)
 			time.Sleep(10 * time.Millisecond)
+			for _, datagram := range slices.Backward(c.net.TakeHeld()) {
+				c.net.Inject(datagram)
+				time.Sleep(10 * time.Millisecond)
+			}
+			c.net.Release()
+			time.Sleep(6 * time.Second)
 		}
-		c.net.Release()
-		time.Sleep(6 * time.Second)
 		f.wantOrder(t, d)
 	})
 }
