@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -125,6 +126,25 @@ func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		for _, h := range []*host{a, b, d} {
 			h.wantStatuses(t, "a alive, b alive, d alive")
+		}
+	})
+}
+
+func TestRestartWithAClockThatWasSetBackIsNoCopy(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		ahead, _ := b.skewClock()
+		a.start()
+		b.start().join(a)
+		time.Sleep(time.Minute)
+		b.node.localRecord.Refute(0) // as for a renewal
+		time.Sleep(5 * time.Second)
+		b.stop()
+		ahead.Store(int64(-11 * time.Second))
+		b.start()
+		time.Sleep(30 * time.Second)
+		if got := strings.Join(append(a.problemTexts(), b.problemTexts()...), "; "); strings.Contains(got, "two hosts") {
+			t.Errorf("got %q, want no copy", got)
 		}
 	})
 }
