@@ -171,7 +171,7 @@ func (l *Ledger) applyLocked(s *Statement, now time.Time) (bool, error) {
 	case wire.ActionUse:
 		return l.useLocked(s)
 	case wire.ActionRemove:
-		return l.removeLocked(s)
+		return l.removeLocked(s, now)
 	}
 	return false, fmt.Errorf("unknown action %d", s.Action)
 }
@@ -324,10 +324,12 @@ func (l *Ledger) dropObsoletePendingLocked() {
 	})
 }
 
-func (l *Ledger) removeLocked(s *Statement) (bool, error) {
+// removeLocked removes an epoch below the primary. A recent statement also removes a rival epoch with the same number,
+// because keepers that never held the rival cannot name its commitment.
+func (l *Ledger) removeLocked(s *Statement, now time.Time) (bool, error) {
 	primary := l.file.Keyring().Primary().Number
 	epoch, isStored := l.file.Keyring().Get(s.Number)
-	if !isStored || epoch.Secret.Commitment() != s.Commitment || s.Number >= primary {
+	if !isStored || s.Number >= primary || epoch.Secret.Commitment() != s.Commitment && l.isTooOldLocked(s, now) {
 		return false, nil
 	}
 	return true, l.updateLocked(func(k *keyring.Keyring) error {

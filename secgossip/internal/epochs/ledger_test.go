@@ -370,7 +370,7 @@ func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	}
 }
 
-// A statement applies only to the epoch with its commitment, not to another epoch with the same number. A
+// A use statement applies only to the epoch with its commitment, not to another epoch with the same number. A
 // secret must match the commitment, too.
 func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	c := newCluster(t, "demo")
@@ -391,10 +391,28 @@ func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	if l.Learn(other.use); l.describeKeyring() != before {
 		t.Errorf("by a word about another epoch %q became %q", before, l.describeKeyring())
 	}
-	l.Learn(mine.use)
-	before = l.describeKeyring()
-	if l.Learn(c.epoch(c.keeper("b"), 1, func(s *wire.Statement) { s.PreviousDigest = [32]byte{} }).remove); l.State().LowestEpoch != 1 {
-		t.Errorf("by a word about another epoch %q became %q", before, l.describeKeyring())
+}
+
+// A host can miss the winner of two epochs with one number. An expired keeper can sign only backdated statements.
+func TestOnlyARecentStatementRemovesARivalEpoch(t *testing.T) {
+	c := newCluster(t, "demo")
+	a, b := c.keeper("a"), c.keeper("b")
+	later := now.Add(2 * MaxPartitionDuration)
+	clock := func() time.Time { return later }
+	signLater := func(s *wire.Statement) { s.IssuedAt = later }
+	file, _ := c.keyring(t.TempDir())
+	l := c.epochs(file)
+	for _, e := range []epoch{c.epoch(a, 2, nil), c.epoch(a, 3, signLater)} {
+		l.learnStatements(slices.Concat(e.install, e.use), clock)
+		if err := l.installSecret(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if l.learnStatements(c.epoch(b, 2, nil).remove, clock); l.State().LowestEpoch != 2 {
+		t.Errorf("after an old statement: got %q, want epochs 2 and 3", l.describeKeyring())
+	}
+	if l.learnStatements(c.epoch(b, 2, signLater).remove, clock); l.State().LowestEpoch != 3 {
+		t.Errorf("after a recent statement: got %q, want only epoch 3", l.describeKeyring())
 	}
 }
 
