@@ -277,7 +277,7 @@ RELEASE_PARTS := search races secretmemory container fuzz manual installed wine 
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 # Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
-# Many parts mostly wait, so the search runs meanwhile at low priority.
+# Many parts mostly wait, so the search runs meanwhile at low priority. A background job would ignore Ctrl-C.
 .PHONY: release-check
 release-check: ## Run the slow checks as root, before a release
 	@mkdir -p bin && : >bin/release-check.txt
@@ -288,7 +288,8 @@ release-check: ## Run the slow checks as root, before a release
 		elif ! TEST_MACHINE=$$machine nice -n $$2 $(MAKE) --no-print-directory $$1 FUZZTIME=2000x; then result=FAILED; fi; \
 		echo "$$1: $$result ($$(($$(date +%s) - begin)) s)" >>bin/release-check.txt; \
 	}; \
-	for part in $(RELEASE_PARTS); do if [ $$part = search ]; then check search 19 & else check $$part 0; fi; done; wait
+	for part in $(filter search,$(RELEASE_PARTS)); do check $$part 19; done >&2 | \
+		for part in $(filter-out search,$(RELEASE_PARTS)); do check $$part 0; done </dev/null
 	@cat bin/release-check.txt && test "$$(grep -vc FAILED bin/release-check.txt)" = $(words $(RELEASE_PARTS))
 	@echo "release-check passed"
 
