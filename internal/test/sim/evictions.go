@@ -150,7 +150,11 @@ func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	s.checkAnswers("evict", keeper, filter{}, r, report.Missing)
 	s.checkKeysAfterEviction(e, report, r)
 	s.checkExitCode("evict", r, silentIf(len(report.Missing)))
-	return !slices.ContainsFunc(report.Missing, s.isPermanent) // evict also lists the hosts that have vanished
+	// evict also lists the hosts that have vanished or whose eviction has failed. A recovery waits for neither kind.
+	return !slices.ContainsFunc(report.Missing, func(name string) bool {
+		h := s.findHost(name)
+		return s.isPermanent(name) && (h == nil || h.eviction == nil || h.eviction.isStored())
+	})
 }
 
 // maxRevocationAhead is how far in the future members accept a revocation; see protocol.md.
