@@ -67,6 +67,7 @@ func (p Profile) memberlistConfig() *memberlist.Config {
 		c = memberlist.DefaultLANConfig()
 		c.ProbeTimeout, c.ProbeInterval = time.Second, 2*time.Second
 		c.IndirectChecks, c.SuspicionMult = 4, 5
+		c.AwarenessMaxMultiplier = 4 // a node whose probes fail still probes every 8 s, as with ProfileLAN
 		c.GossipNodes = 4
 		c.GossipToTheDeadTime = time.Minute
 	default:

@@ -85,6 +85,9 @@ func profileTable() []string {
 		value func(c *memberlist.Config) any
 	}{
 		{"probe interval", func(c *memberlist.Config) any { return c.ProbeInterval }},
+		{"longest probe interval of a node whose probes fail", func(c *memberlist.Config) any {
+			return time.Duration(c.AwarenessMaxMultiplier) * c.ProbeInterval
+		}},
 		{"probe timeout", func(c *memberlist.Config) any { return c.ProbeTimeout }},
 		{"members asked for an indirect probe", func(c *memberlist.Config) any { return c.IndirectChecks }},
 		{"suspicion multiplier", func(c *memberlist.Config) any { return c.SuspicionMult }},
