@@ -105,3 +105,17 @@ func TestEventForNamedHostsEndsTheWarningOnlyWithTheMissedPayload(t *testing.T) 
 		b.wantMissed("after the missed release", "")
 	})
 }
+
+// If a join fails midway, the host reaches the cluster through the records that it has received.
+func TestAnyPushPullAddsMembersThatAreDown(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, _, stopped := c.startThree()
+		stopped.leaveToReturn()
+		c.settle()
+		n := c.host("new").start()
+		must(0, n.node.detector.PushPull(a.addr.String()))(t)
+		if got, want := n.statuses(), "a alive, b alive, d left, new alive"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}

@@ -58,9 +58,13 @@ func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bo
 	return err
 }
 
-// PushPull runs a memberlist push/pull with the node at address.
+// PushPull runs a memberlist push/pull with the node at address. It also adds the absent members of that node,
+// because any push/pull can complete a join that has failed midway.
 func (d *Detector) PushPull(address string) error {
 	_, err := d.list.Join([]string{address})
+	if err == nil {
+		d.members.expectAbsentNodes()
+	}
 	return err
 }
 

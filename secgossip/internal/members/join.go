@@ -146,7 +146,6 @@ func (d *Detector) joinThroughEndpoint(ctx context.Context, endpoint netip.AddrP
 	if err != nil {
 		return fmt.Errorf("%w%.0w", shortenJoinError(endpoint, err), errors.Join(err, met))
 	}
-	d.members.ExpectAbsentNodes() // at once, because another address may take seconds to fail
 	return nil
 }
 

@@ -44,9 +44,9 @@ func (l *List) ExpectKnownNodes() {
 	}
 }
 
-// ExpectAbsentNodes adds the nodes that were down when this node joined to the member list. Their records have
-// arrived, but memberlist ignores them. Call it after a join, when the removals have arrived, too.
-func (l *List) ExpectAbsentNodes() {
+// expectAbsentNodes adds the nodes that were down when this node joined to the member list. Their records have
+// arrived, but memberlist ignores them. Call it after a push/pull, when the removals have arrived, too.
+func (l *List) expectAbsentNodes() {
 	l.removals.mu.Lock()
 	defer l.removals.mu.Unlock()
 	for _, p := range l.config.Roster.Peers() {
