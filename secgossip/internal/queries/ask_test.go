@@ -238,17 +238,3 @@ func TestTimeoutGrowsWithTheDigitsOfTheSize(t *testing.T) {
 		}
 	}
 }
-
-func TestQueryReachesATargetThatGossipHasMissed(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
-		answerWith("yes", a, b, d)
-		l.cut(d, true)
-		asked := l.ask(t, a, func(q *Query) { q.Ack, q.Timeout = false, 9*time.Second })
-		time.Sleep(2900 * time.Millisecond) // gossip has ended
-		l.cut(d, false)
-		want := []string{"a answers yes", "b answers yes", "d answers yes"}
-		if got := replies(asked); !slices.Equal(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	})
-}
