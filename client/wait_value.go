@@ -76,6 +76,7 @@ type valueWait struct {
 	failures        map[string]HostProgress // hosts whose latest answer was a failure
 	firstFailureAt  time.Time
 	onceAbsentHosts []string // hosts that were absent at some time
+	memberCount     int      // live and absent members in the agent's latest list
 }
 
 // awaitOwnHost waits for the host of a Client from OpenSocket, which cannot sign a query.
@@ -173,16 +174,18 @@ func (w *valueWait) NoteChange(ctx context.Context, c await.Change) error {
 	return w.applyChange(c, listed)
 }
 
-// lacksHost reports whether a host that was absent is missing from w.hosts. That host has left, or the agent
-// has not yet reported its return.
+// lacksHost reports whether a member or a host that was absent is missing from w.hosts. That host has left, or
+// the agent has not yet reported its return.
 func (w *valueWait) lacksHost() bool {
-	return slices.ContainsFunc(w.onceAbsentHosts, func(name string) bool { return w.hosts[name].Node == "" })
+	return len(w.hosts) < w.memberCount ||
+		slices.ContainsFunc(w.onceAbsentHosts, func(name string) bool { return w.hosts[name].Node == "" })
 }
 
 // applyChange updates w.hosts from c and from listed, which may be newer than c.
 func (w *valueWait) applyChange(c await.Change, listed *secgossipv1.ListValuesResponse) error {
 	w.onceAbsentHosts = slices.Compact(slices.Sorted(slices.Values(
 		slices.Concat(w.onceAbsentHosts, c.Absent, listed.GetAbsentNodes()))))
+	w.memberCount = int(listed.GetLiveCount()) + len(listed.GetAbsentNodes())
 	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.isOff() })
 	for _, name := range c.Absent {
 		delete(w.hosts, name)

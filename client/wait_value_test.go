@@ -27,3 +27,14 @@ func TestWaitForAValueNoticesAHostThatHasJustReturned(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitForAValueNoticesAHostThatWasAbsentOnlyAsTheQueryBegan(t *testing.T) {
+	value := &secgossipv1.Value{Id: "1"}
+	w := &valueWait{value: value, hosts: make(map[string]HostProgress)}
+	for count, want := range []bool{false, false, true} {
+		listed := &secgossipv1.ListValuesResponse{Values: []*secgossipv1.Value{value}, LiveCount: uint32(count)}
+		if err := w.applyChange(await.Change{Started: []string{"web-1"}}, listed); err != nil || w.lacksHost() != want {
+			t.Errorf("with %d live members: got %t and %v, want %t", count, w.lacksHost(), err, want)
+		}
+	}
+}

@@ -16,13 +16,12 @@
 package secgossipv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -7241,7 +7240,9 @@ type ListValuesResponse struct {
 	// The temporary hosts that have been absent for 10 minutes or longer. No wait includes them.
 	VanishedNodes []string `protobuf:"bytes,8,rep,name=vanished_nodes,json=vanishedNodes,proto3" json:"vanished_nodes,omitempty"`
 	// The keepers that store values and count as alive. Absent if the agent is older than this field.
-	LiveKeepers   *NodeNames `protobuf:"bytes,9,opt,name=live_keepers,json=liveKeepers,proto3,oneof" json:"live_keepers,omitempty"`
+	LiveKeepers *NodeNames `protobuf:"bytes,9,opt,name=live_keepers,json=liveKeepers,proto3,oneof" json:"live_keepers,omitempty"`
+	// The number of members that count as alive. 0 if the agent is older than this field.
+	LiveCount     uint32 `protobuf:"varint,10,opt,name=live_count,json=liveCount,proto3" json:"live_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7337,6 +7338,13 @@ func (x *ListValuesResponse) GetLiveKeepers() *NodeNames {
 		return x.LiveKeepers
 	}
 	return nil
+}
+
+func (x *ListValuesResponse) GetLiveCount() uint32 {
+	if x != nil {
+		return x.LiveCount
+	}
+	return 0
 }
 
 // NodeNames is a list of nodes for a field whose absence differs from an empty list.
@@ -8701,7 +8709,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\volder_nodes\x18\x04 \x03(\tR\n" +
 	"olderNodes\"'\n" +
 	"\x11ListValuesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x98\x03\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xb7\x03\n" +
 	"\x12ListValuesResponse\x12+\n" +
 	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
 	"\volder_nodes\x18\x02 \x03(\tR\n" +
@@ -8712,7 +8720,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x127\n" +
 	"\bprogress\x18\a \x01(\v2\x1b.secgossip.v1.ValueProgressR\bprogress\x12%\n" +
 	"\x0evanished_nodes\x18\b \x03(\tR\rvanishedNodes\x12?\n" +
-	"\flive_keepers\x18\t \x01(\v2\x17.secgossip.v1.NodeNamesH\x00R\vliveKeepers\x88\x01\x01B\x0f\n" +
+	"\flive_keepers\x18\t \x01(\v2\x17.secgossip.v1.NodeNamesH\x00R\vliveKeepers\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"live_count\x18\n" +
+	" \x01(\rR\tliveCountB\x0f\n" +
 	"\r_live_keepers\"!\n" +
 	"\tNodeNames\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xbf\x01\n" +

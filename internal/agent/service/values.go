@@ -90,7 +90,9 @@ func (s *service) ListValues(
 		if m.Keeper && m.Status.IsLive() && !slices.Contains(answer.OlderNodes, m.Name) {
 			answer.LiveKeepers.Names = append(answer.LiveKeepers.Names, m.Name)
 		}
-		if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {
+		if m.Status.IsLive() {
+			answer.LiveCount++
+		} else if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {
 			answer.AbsentNodes = append(answer.AbsentNodes, m.Name)
 		} else if m.State == secgossip.StateVanished {
 			answer.VanishedNodes = append(answer.VanishedNodes, m.Name)
