@@ -73,9 +73,12 @@ func (h *host) excuseCertificate(since time.Time) excuse {
 	}))
 }
 
-// excuseReplies returns an excuse if clients may refuse the replies of the host, because its inviter was evicted.
+// excuseReplies returns an excuse if clients may refuse the replies of the host, because its issuer was evicted. Any
+// keeper may have renewed the certificate from the inviter.
 func (h *host) excuseReplies(since time.Time) excuse {
-	return signerRevoked.onlyIf(h.inviter != nil && h.inviter.eviction != nil && h.excuseCertificate(since) != "")
+	mayBeRenewed := h.hadTrouble(weeksPass|wrongClock, h.addedAt)
+	hasEvictedInviter := h.inviter != nil && h.inviter.eviction != nil
+	return signerRevoked.onlyIf((mayBeRenewed || hasEvictedInviter) && h.excuseCertificate(since) != "")
 }
 
 // excuseKeepers returns an excuse unless the host has reached a healthy keeper.
