@@ -53,7 +53,8 @@ func (s *step) recoverCluster() {
 	await("member events arrive", s.verifyMemberEvents)
 	s.settleReleases()
 	await("one epoch is in use", func() error { return s.verifyEpoch(s.members, false) })
-	await("status is true", func() error { return s.verifyStatus(pick(s, s.members...)) })
+	at := pick(s, s.members...) // the same host for each attempt, so that no other host hides a false warning
+	await("status is true", func() error { return s.verifyStatus(at) })
 	s.checkPastEvents()
 	s.awaitSingleEpoch(deadline) // the next rotation would hide the epochs that an interrupted rotation has left
 	s.awaitTemporaryHosts(deadline)

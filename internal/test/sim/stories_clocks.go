@@ -193,3 +193,30 @@ func (s *step) rotateWithClocksBehind() {
 	disk.endPeriod()
 	s.awaitHealing()
 }
+
+// renewWithClocksAhead lets all hosts renew their certificates and sign records while all clocks are 20 days ahead.
+func (s *step) renewWithClocksAhead() {
+	s.foundCluster(plainTraits(3, 1))
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 20*day)
+	time.Sleep(detectionTime)
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	s.recoverCluster()
+}
+
+// restartAfterClocksWereAhead restarts a host, whose new record then lies between two records of its earlier run.
+func (s *step) restartAfterClocksWereAhead() {
+	s.renewWithClocksAhead()
+	s.members[1].killAgent()
+	s.members[1].startAgent()
+	time.Sleep(s.healingTime())
+	s.awaitPromise("status is true", recoveryTime, func() error { return s.verifyStatus(s.members[0]) })
+}
+
+// promoteAfterClocksWereAhead gives a host a keeper's certificate, which has an earlier date than its present one.
+func (s *step) promoteAfterClocksWereAhead() {
+	s.renewWithClocksAhead()
+	s.signTrustList()
+	s.recoverCluster()
+}

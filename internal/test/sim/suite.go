@@ -98,6 +98,8 @@ func listStories() map[string]func(*step) {
 		"restore-in-a-step":         func(s *step) { s.restoreInStep(time.Second / 2) },
 		"restore-as-a-step-begins":  func(s *step) { s.restoreInStep(0) },
 		"rotation-with-slow-clocks": (*step).rotateWithClocksBehind,
+		"restart-after-fast-clocks": (*step).restartAfterClocksWereAhead,
+		"keeper-after-fast-clocks":  (*step).promoteAfterClocksWereAhead,
 		"event-and-clock-jump":      (*step).fireDuringClockJump,
 		"host-dies-in-its-step":     (*step).cutPowerInStep,
 		"answer-is-lost":            (*step).loseAnswerToEvent,
