@@ -21,3 +21,26 @@ func (s *step) joinWithDeadAddress() {
 	h.joinedAt = time.Now()
 	s.fireWork(h, filter{}, waitReceived)
 }
+
+// restartBehindNAT restarts all hosts except one, so that only that host stores their earlier incarnations. It must
+// accept the new tags of a member, although neither host can dial the other.
+func (s *step) restartBehindNAT() {
+	s.foundCluster(plainTraits(3, 1))
+	public, h, witness := s.members[0], s.members[1], s.members[2]
+	h.IsBehindNAT, witness.IsBehindNAT, s.traits.hasNAT = true, true, true
+	for range 4 { // a push/pull at the right moment also spreads the incarnation
+		for range 6 {
+			s.changeTagsOf(h)
+		}
+		time.Sleep(saveTime)
+		s.cutOffDuring(witness, func() {
+			public.killAgent()
+			h.killAgent()
+			public.startAgent()
+			h.startAgent()
+			time.Sleep(time.Second)
+		})
+		s.changeTagsOf(h)
+		s.awaitHealing()
+	}
+}

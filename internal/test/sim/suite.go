@@ -54,6 +54,7 @@ func listStories() map[string]func(*step) {
 		"tags-behind-nat":         (*step).missTagsBehindNAT,
 		"query-behind-nat":        (*step).askBehindNAT,
 		"tags-of-public-host":     (*step).changeTagsOfOnlyPublicHost,
+		"restart-behind-nat":      (*step).restartBehindNAT,
 		"dead-join-address":       (*step).joinWithDeadAddress,
 		"clock-jump-in-rotation":  (*step).finishRotationWithClocksAhead,
 		"five-weeks-isolated":     (*step).isolateForFiveWeeks,

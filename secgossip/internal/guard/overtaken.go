@@ -3,8 +3,8 @@ package guard
 import "slices"
 
 // A restarted node counts its incarnations from 1 again. memberlist ignores its new tags until the node exceeds the
-// incarnation of its earlier run. The node learns that incarnation in a push/pull, which it cannot start if all members
-// are behind NAT.
+// incarnation of its earlier run. The node learns that incarnation in a push/pull, which NAT can prevent. So
+// members also send it by packet; see NewReturnRequest.
 
 // isOvertaken reports whether an earlier run has claimed other tags with the same or a higher incarnation.
 func (node *nodeClaims) isOvertaken() bool {
@@ -12,21 +12,22 @@ func (node *nodeClaims) isOvertaken() bool {
 	return current != nil && earlier != nil && current.Incarnation <= earlier.Incarnation && current.Tags != earlier.Tags
 }
 
-// noteClaimLocked queues a node for TakeOvertaken if an earlier run has overtaken its new claim.
+// noteClaimLocked queues a node for NextOvertaken if an earlier run has overtaken its new claim.
 func (f *Filter) noteClaimLocked(p *Peer) {
 	if f.claims.getNodeClaims(p).isOvertaken() && !slices.Contains(f.overtaken, p.Name) {
 		f.overtaken = append(f.overtaken, p.Name)
 	}
 }
 
-// TakeOvertaken returns a node whose tags need a push/pull, or nil. It returns a node at most once for each claim.
-func (f *Filter) TakeOvertaken() *Peer {
+// NextOvertaken returns a node that needs a higher incarnation, or nil. Successive calls return all such nodes in turn.
+func (f *Filter) NextOvertaken() *Peer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for len(f.overtaken) > 0 {
 		p := f.config.Roster.Get(f.overtaken[0])
 		f.overtaken = f.overtaken[1:]
 		if p != nil && p.Name != f.config.LocalName && f.claims.getNodeClaims(p).isOvertaken() {
+			f.overtaken = append(f.overtaken, p.Name)
 			return p
 		}
 	}

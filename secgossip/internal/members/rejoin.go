@@ -49,7 +49,7 @@ type Trust interface {
 
 // Claims knows the nodes whose new tags or return memberlist ignores.
 type Claims interface {
-	TakeOvertaken() *guard.Peer
+	NextOvertaken() *guard.Peer
 	NewReturnRequest(p *guard.Peer) guard.Message
 }
 
@@ -123,8 +123,8 @@ func (f *Finder) Run(ctx context.Context) {
 				continue
 			}
 			omitted = 0
-			if p := f.claims.TakeOvertaken(); p != nil && f.members.Status(p.Name) == StatusAlive {
-				f.startAttemptIfFree(func() bool { return f.tryToReach(p) })
+			if p := f.claims.NextOvertaken(); p != nil && f.members.Status(p.Name) == StatusAlive {
+				f.requestAliveMessage(p)
 			}
 			diallable := f.nextDiallable()
 			if diallable != nil {
@@ -229,6 +229,10 @@ func (f *Finder) nextDiallable() *guard.Peer {
 	return pickPeer(live, transport.AcceptsConnections)
 }
 
+func (f *Finder) requestAliveMessage(p *guard.Peer) {
+	f.members.transport.SendUntracked(p, guard.EncodePacket([]guard.Message{f.claims.NewReturnRequest(p)}), nil)
+}
+
 func (f *Finder) hasRecentPacket(p *guard.Peer) bool {
 	quiet, ok := f.members.transport.IdleTime(p)
 	return ok && quiet < recentPacketAge
@@ -298,8 +302,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	if before != StatusAlive && f.hasRecentPacket(p) {
 		// A node behind NAT accepts no connection, and does not dial a member that it lists as alive. So this node
 		// also asks for an alive message by packet.
-		request := []guard.Message{f.claims.NewReturnRequest(p)}
-		f.members.transport.SendUntracked(p, guard.EncodePacket(request), nil)
+		f.requestAliveMessage(p)
 	}
 	err := f.states.PushPull(addressOf(p))
 	if err == nil {

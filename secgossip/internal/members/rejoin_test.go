@@ -71,7 +71,7 @@ func (c *finderNode) HasAccepted(p *guard.Peer) bool        { return p.Name == c
 func (c *finderNode) AcceptsConnections(p *guard.Peer) bool { return c.HasAccepted(p) }
 func (c *finderNode) IsKeeper(p *guard.Peer) bool           { return p.Name == c.keeper }
 
-func (c *finderNode) TakeOvertaken() *guard.Peer { return nil }
+func (c *finderNode) NextOvertaken() *guard.Peer { return nil }
 
 func (c *finderNode) NewReturnRequest(p *guard.Peer) guard.Message {
 	return guard.NewAliveRequest(p.Name, "a")
