@@ -24,6 +24,7 @@ func TestOnlyALaterTextOvertakesARollout(t *testing.T) {
 		"an equal time before the first step":    {ltime: 11, eventText: "other", isOvertaken: true},
 		"an equal time that arrived last":        {ltime: 11, eventText: "other", isDone: true, isOvertaken: true},
 		"an equal time on the next host":         {ltime: 11, eventText: "other", hasSteps: true},
+		"a host that has lost its record":        {ltime: 11, eventText: "own", completedText: "other", isDone: true},
 		"a rollback on an older host":            {completedText: "other", isDone: true, isOvertaken: true},
 		"a separate program that runs the value": {completedText: "other", isDone: true, isSeparate: true},
 	} {
@@ -33,6 +34,7 @@ func TestOnlyALaterTextOvertakesARollout(t *testing.T) {
 				CompletedText: []byte(c.completedText),
 				Rollout: &secgossipv1.RolloutFacts{
 					EventLtime: c.ltime, EventText: []byte(c.eventText), LacksEventFilter: c.isSeparate,
+					HasValueHandler: c.ltime > 0,
 				},
 			}},
 		}
