@@ -1,6 +1,7 @@
 package secgossip
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -29,4 +30,18 @@ func TestOriginalIsReachedByUDPAgainWithoutItsCopy(t *testing.T) {
 func (h *host) path(name string) Path {
 	m, _ := h.node.Member(name)
 	return m.Path
+}
+
+func TestCopyWithTheAddressOfItsOriginalIsReported(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, _, original := c.startThree()
+		copied := c.host("z")
+		copied.identity, copied.issuedIdentity = original.identity, original.issuedIdentity
+		copied.settings = func(config *Config) { config.Advertise = []netip.AddrPort{original.addr} }
+		copied.start().join(a)
+		time.Sleep(time.Minute)
+		if got, want := a.node.Info()["problems"], "two hosts run as node d"; !hasKey(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }

@@ -30,7 +30,7 @@ func (n *Node) loadState() (err error) {
 		func() error { return n.revocations.Load(state, c.now()) },
 		n.valueStore.Load,
 		n.values.LoadOriginals,
-		n.openLocalRecord,
+		func() error { return n.localRecord.Open(n.transport.Port()) },
 	} {
 		if err := step(); err != nil {
 			return err
@@ -51,14 +51,6 @@ func (n *Node) loadState() (err error) {
 	err = errors.Join(err, n.members.LoadAbsent(), n.health.LoadReplacement(), n.tags.Load(), n.clocks.Load())
 	n.localRecord.FollowTags(n.tags)
 	return err
-}
-
-func (n *Node) openLocalRecord() error {
-	sequence, err := n.rejoin.LoadOwnSequence()
-	if err != nil {
-		return err
-	}
-	return n.localRecord.Open(n.transport.Port(), sequence)
 }
 
 // runParts starts the goroutines of all parts. They stop when the node's context ends.

@@ -53,20 +53,22 @@ func (m *Monitor) NoteRecord(before, current *guard.Peer) {
 	if before == nil || before.Record.Boot == current.Record.Boot || before.Key() != current.Key() {
 		return
 	}
-	if before.Record.Endpoints[0] != current.Record.Endpoints[0] {
+	if !hasSameAddress(before, current) {
 		m.config.Transport.SendRecords(before, current.Raw) // if the old run is still active, it signs a later record
 	}
-	if m.copies.noteRun(before, current, current.IsClockAhead(m.config.Now())) {
+	if m.copies.noteRun(before, current, current.IsClockAhead(m.config.Now()) || hasSameAddress(before, current)) {
 		m.spreadCopyEvidence(before, current)
 	}
 }
 
 // NoteConcurrentRun records that two runs of a node have signed records at the same time.
 func (m *Monitor) NoteConcurrentRun(known, other *guard.Peer) {
-	if known.Key() == other.Key() && m.copies.noteCopy(known, other) {
+	if known.Key() == other.Key() && !hasSameAddress(known, other) && m.copies.noteCopy(known, other) {
 		m.spreadCopyEvidence(other, known)
 	}
 }
+
+func hasSameAddress(a, b *guard.Peer) bool { return a.Record.Endpoints[0] == b.Record.Endpoints[0] }
 
 func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	for _, p := range m.config.Members.RandomPeers(copyFanout) {
@@ -74,13 +76,13 @@ func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	}
 }
 
-// minRunSwitchbacks is a threshold for detecting a cloned node whose records are dated in the future. The records must
-// switch back to the previous run this many times. For other nodes, one switch back is enough.
+// minRunSwitchbacks is how often records must switch back to the previous run if a restart with a wrong clock can
+// explain them. That applies to records with one address or a date in the future. Otherwise one switch back is enough.
 const minRunSwitchbacks = 3
 
 // noteRun records that a node's record has switched to another run. It reports whether this is new evidence
 // of a copy that was not being reported.
-func (c *copyDetector) noteRun(before, current *guard.Peer, ahead bool) bool {
+func (c *copyDetector) noteRun(before, current *guard.Peer, mayBeRestart bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.historyLocked(current.Name)
@@ -94,7 +96,7 @@ func (c *copyDetector) noteRun(before, current *guard.Peer, ahead bool) bool {
 	}
 	s.returns++
 	s.lastReturn = time.Now()
-	return (!ahead || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, current)
+	return (!mayBeRestart || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, current)
 }
 
 // noteCopy records that two runs of a node are active at once. It reports whether the copy is newly detected.

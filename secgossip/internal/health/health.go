@@ -31,7 +31,6 @@ import (
 // Monitor detects the problems of a node and its cluster.
 type Monitor struct {
 	config         Config
-	startedAt      time.Time
 	replacement    replacement
 	copies         copyDetector
 	port           portCheck
@@ -159,7 +158,7 @@ type Transport interface {
 
 // New returns a Monitor for a node that is starting.
 func New(config Config) *Monitor {
-	return &Monitor{config: config, startedAt: config.Now(), loggedProblems: make(problemLog)}
+	return &Monitor{config: config, loggedProblems: make(problemLog)}
 }
 
 // List returns the current problems of this host and the cluster, and the problems that other hosts report.

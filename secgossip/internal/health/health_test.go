@@ -246,6 +246,7 @@ func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		first, second := n.b, *n.b
 		second.Record.Boot = [wire.BootSize]byte{2}
+		second.Record.Endpoints = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.99:7946")}
 		m.NoteRecord(nil, first)
 		m.NoteRecord(first, &second)
 		m.expectProblem(t, "after a restart", "")
@@ -258,19 +259,25 @@ func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 
 // The records of a node alternate between two runs. After a clock correction, a single host can switch back twice:
 // with a late record, and with the record that overtakes it. Only a third switch back indicates a copy.
-func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
-	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		sequence := uint64(time.Now().Add(time.Hour).UnixMilli())
-		before := n.b
-		for step, want := range []string{"", "", "", "two hosts run as node b"} {
-			sequence++
-			now := *before
-			now.Record.Boot, now.Record.Sequence = [wire.BootSize]byte{byte(1 + (step+1)%2)}, sequence
-			m.NoteRecord(before, &now)
-			m.expectProblem(t, fmt.Sprintf("after start %d", step+2), want)
-			before = &now
-		}
-	})
+func TestRecordsOfAPossibleRestartIndicateACopyOnlyIfRepeated(t *testing.T) {
+	for _, isAhead := range []bool{true, false} { // if not, both runs have one address
+		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
+			before, now := *n.b, *n.b
+			now.Record.Boot = [wire.BootSize]byte{2}
+			if isAhead {
+				now.Record.Endpoints = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.99:7946")}
+				before.Record.Sequence = uint64(time.Now().Add(time.Hour).UnixMilli())
+			} else {
+				m.NoteConcurrentRun(&before, &now)
+			}
+			for step, want := range []string{"", "", "", "two hosts run as node b"} {
+				now.Record.Sequence = before.Record.Sequence + 1
+				m.NoteRecord(&before, &now)
+				m.expectProblem(t, fmt.Sprintf("after start %d", step+2), want)
+				before, now = now, before
+			}
+		})
+	}
 }
 
 // The node requests three callbacks, and no stream arrives.

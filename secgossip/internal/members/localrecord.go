@@ -85,9 +85,8 @@ func NewLocalRecord(config LocalRecordConfig) *LocalRecord {
 	}
 }
 
-// Open detects the endpoints for the given listening port and signs the first record, with a sequence higher than
-// above.
-func (r *LocalRecord) Open(port uint16, above uint64) error {
+// Open detects the endpoints for the given listening port and signs the first record.
+func (r *LocalRecord) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
 	if !r.setEndpoints(r.advertisedEndpoints()) {
 		return errors.New(
@@ -101,7 +100,7 @@ func (r *LocalRecord) Open(port uint16, above uint64) error {
 		r.config.Logger.Warn("this node is reachable from this host only: it listens on no other address",
 			slog.String("endpoint", r.Endpoint().String()), slog.String("next", next))
 	}
-	return r.publishAbove(above)
+	return r.publishAbove(0)
 }
 
 // Run signs new records when they are needed, until ctx ends.

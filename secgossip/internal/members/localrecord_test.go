@@ -100,7 +100,7 @@ func newTestRecord(t *testing.T, bind string, addresses ...string) (*LocalRecord
 
 func openLocalRecord(t *testing.T, r *LocalRecord) {
 	t.Helper()
-	if err := r.Open(7946, 0); err != nil {
+	if err := r.Open(7946); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -154,7 +154,7 @@ func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 
 func TestHostWithoutAnAddressIsNotStarted(t *testing.T) {
 	r, _, _ := newTestRecord(t, "0.0.0.0:7946", "2001:db8::1")
-	if err := r.Open(7946, 0); err == nil {
+	if err := r.Open(7946); err == nil {
 		t.Error("a node runs that nobody can reach")
 	}
 }

@@ -52,23 +52,6 @@ func (f *Finder) LoadIssuers() error {
 	})
 }
 
-// LoadOwnSequence returns the sequence of the saved record of this node, or 0. If the clock was set back, a new run
-// would otherwise begin below that sequence, and members would report a copy. It ignores a sequence from a clock that
-// was far ahead, because such a sequence is no evidence of a copy.
-func (f *Finder) LoadOwnSequence() (sequence uint64, err error) {
-	limit := uint64(f.config.Now().Add(pki.Tolerance).UnixMilli())
-	err = f.config.Files.Load(RecordsFile, wire.MaxRoster, func(body []byte) error {
-		records, err := wire.BatchRoster.Parse(body)
-		for _, raw := range records {
-			if r, err := wire.ParseRecord(raw); err == nil && r.Name == string(f.config.Name) && r.Sequence <= limit {
-				sequence = r.Sequence
-			}
-		}
-		return err
-	})
-	return sequence, err
-}
-
 // Load reads the records and the tags of the members that an earlier run has saved.
 func (f *Finder) Load() error {
 	err := f.config.Files.Load(RecordsFile, wire.MaxRoster, func(body []byte) error {
