@@ -73,7 +73,8 @@ func (s *step) addMember(h *host) {
 func (h *host) Write(text []byte) (int, error) {
 	for line := range strings.Lines(string(text)) {
 		h.world.detailf("     %s| %s", h.name, strings.TrimSpace(line))
-		isFull := h.hadTrouble(fullDisk, time.Now()) || h.hadTrouble(forgetful, h.world.recoveredAt)
+		isFull := h.hadTrouble(fullDisk, time.Now()) || h.hadTrouble(forgetful, h.world.recoveredAt) ||
+			strings.Contains(line, "can be written again") && h.hadTrouble(fullDisk, h.world.recoveredAt)
 		h.world.expectUnlessf(diskIsFull.onlyIf(isFull), "files survive crashes",
 			!strings.Contains(line, "keyring") && !strings.Contains(line, "damaged"), "%s logs %s", h.name, line)
 	}
