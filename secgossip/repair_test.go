@@ -3,6 +3,7 @@ package secgossip
 import (
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -345,6 +346,27 @@ func TestEventsHoursApartWaitForNothingAndNoneIsMissed(t *testing.T) {
 			if n := h.node.events.Counters()["events_missing"]; n != 0 {
 				t.Errorf("%s counted %d missing, want none", h.name, n)
 			}
+		}
+	})
+}
+
+func TestHostThatIsCutOffSkipsNoMissingEvent(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		a.start()
+		b.start().join(a)
+		time.Sleep(events.MissingAfter)
+		c.net.Partition([]netip.Addr{b.addr.Addr()})
+		client := c.client("memo", "event:*")
+		first, second := a.signAsOrigin(1, client.sign("first", "")), a.signAsOrigin(2, client.sign("second", ""))
+		a.injectEvent(first)
+		a.injectEvent(second)
+		b.injectEvent(second)
+		time.Sleep(2 * events.MissingAfter)
+		c.net.Heal()
+		time.Sleep(events.MissingAfter)
+		if got, missed := b.observations.names(), b.node.events.MissedEvents(); len(got) != 2 || len(missed) > 0 {
+			t.Errorf("got %q and missed %+v, want both events", got, missed)
 		}
 	})
 }

@@ -50,6 +50,7 @@ func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []b
 	if err != nil {
 		return err
 	}
+	b.contact.noteSummary()
 	select {
 	case b.summaries <- &summaryPacket{from, summary, kind == wire.PacketSummary}:
 	default:

@@ -513,14 +513,14 @@ func (s *store) needsTick() bool {
 	return s.hasPendingWork
 }
 
-// processTimeouts skips the gaps that are older than MissingAfter. It returns the events that have waited long enough,
-// and the lost events.
-func (s *store) processTimeouts(now time.Time) (ready []Event, lost []lostEvents) {
+// processTimeouts skips the gaps that are older than MissingAfter, if hasContact is true. It returns the events that
+// have waited long enough, and the lost events.
+func (s *store) processTimeouts(now time.Time, hasContact bool) (ready []Event, lost []lostEvents) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasPendingWork = false
 	for origin, o := range s.origins {
-		if !o.missingSince.IsZero() && now.Sub(o.missingSince) >= MissingAfter {
+		if hasContact && !o.missingSince.IsZero() && now.Sub(o.missingSince) >= MissingAfter {
 			s.skipGapLocked(o)
 		}
 		if o.lostCount > 0 {

@@ -50,10 +50,10 @@ func TestEventsWaitForThoseBeforeThemAndNoLongerThanOrderWait(t *testing.T) {
 			t.Errorf("event %d: got %q, want %q", step.sequence, got, step.want)
 		}
 	}
-	if ready, _ := s.processTimeouts(now.Add(OrderWait - 1)); len(ready) > 0 {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait-1), true); len(ready) > 0 {
 		t.Errorf("before its time %q is delivered", eventNames(ready))
 	}
-	if ready, _ := s.processTimeouts(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"1/1/6"}) {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait), true); !slices.Equal(eventNames(ready), []string{"1/1/6"}) {
 		t.Errorf("got %q, want the one that waited", eventNames(ready))
 	}
 	if got := put(s, 1, 1, 5, now.Add(OrderWait)); !slices.Equal(got, []string{"1/1/5"}) {
@@ -81,7 +81,7 @@ func TestStoreNeedsTicksWhileAnEventIsMissingOrWaiting(t *testing.T) {
 		if at := now.Add(step.after); step.sequence > 0 {
 			put(s, 1, 1, step.sequence, at)
 		} else {
-			s.processTimeouts(at)
+			s.processTimeouts(at, true)
 		}
 		if s.needsTick() != step.want {
 			t.Errorf("%+v: waits is %t", step, s.needsTick())
@@ -110,7 +110,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		t.Errorf("when the first has waited: got %q, want that earlier ones may still come", got)
 	}
 	now = now.Add(OrderWait / 2)
-	if ready, _ := s.processTimeouts(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"8", "9", "10"}) {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait), true); !slices.Equal(eventNames(ready), []string{"8", "9", "10"}) {
 		t.Errorf("when they have waited: got %q, want 8, 9 and 10", eventNames(ready))
 	}
 	if got := add(11, now.Add(OrderWait)); !slices.Equal(got, []string{"11"}) {
@@ -126,7 +126,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 	if got := add(7, now.Add(OrderWait)); !slices.Equal(got, []string{"7"}) {
 		t.Errorf("late: got %q", got)
 	}
-	if _, lost := s.processTimeouts(now.Add(MissingAfter)); len(lost) > 0 {
+	if _, lost := s.processTimeouts(now.Add(MissingAfter), true); len(lost) > 0 {
 		t.Errorf("missing: got %v, want nothing", lost)
 	}
 }
@@ -173,7 +173,7 @@ func TestStoreIsSmallAgainAfterAFlood(t *testing.T) {
 		put(s, 1, 1, i+2, now) // event 1 is missing
 	}
 	s.expire(noOriginRuns, now.Add(time.Hour))
-	s.processTimeouts(now.Add(time.Hour))
+	s.processTimeouts(now.Add(time.Hour), true)
 	s.shrink()
 	if more := heapBytes() - before; more > 64<<10 {
 		t.Errorf("%d KiB are kept of %d events that have expired", more>>10, flood)
