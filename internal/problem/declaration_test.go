@@ -2,6 +2,7 @@ package problem
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -36,9 +37,14 @@ func TestTextsOfEarlierReleasesGetCodes(t *testing.T) {
 		"handler 0 (x) failed for user:deploy at 2026-01-01T00:00:00Z (exit code 1)":  "handler-failed",
 		"no member can open a TCP connection to this host at 192.0.2.1:7946":          "tcp-blocked",
 		"no UDP packet of the other members reaches this host at 192.0.2.1:7946":      "udp-blocked",
+		"value v is not completed: x|The agent repeats the run by itself":             "value-failed",
+		"value v is not completed: x|let any client set it again":                     "value-not-run",
+		"value v is not completed: x|wait: `secgossip get v` shows the progress":      "value-pending",
+		"the values of this host differ from those of other members":                  "values-differ",
 		"a text of a Go program": "unknown",
 	} {
-		if got := CodeOfOlderText(text); got != want {
+		description, fix, _ := strings.Cut(text, "|")
+		if got := CodeOfOlderText(description, fix); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}

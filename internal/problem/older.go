@@ -63,8 +63,11 @@ func (f Fix) Labeled() (text string) {
 	return text
 }
 
-// CodeOfOlderText returns the code for a description that an agent of an earlier release has written.
-func CodeOfOlderText(description string) string {
+// CodeOfOlderText returns the code for a description and a fix that an agent of an earlier release has written.
+func CodeOfOlderText(description, fix string) string {
+	if strings.Contains(description, " is not completed: ") {
+		description = fix // three problems with values share that description
+	}
 	for _, known := range []struct {
 		phrase string
 		*Declaration
@@ -82,6 +85,9 @@ func CodeOfOlderText(description string) string {
 		{"no UDP packet of this host", UDPOutBlocked}, {"the cluster's root", RootOnHost},
 		{"another host uses the keys", KeysStolen}, {"two hosts run as node", NodeCopied},
 		{" got nothing", InvitationReused}, {"the trust list has ended statements", StatementsEnded},
+		{"The agent repeats the run by itself", ValueFailed}, {"let any client set it again", ValueNotRun},
+		{"wait: this takes at most", ValueStarting}, {"` shows the progress", ValueRunning},
+		{"the values of this host differ", ValuesDiffer},
 	} {
 		if strings.Contains(description, known.phrase) {
 			return known.Code

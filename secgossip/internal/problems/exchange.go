@@ -179,7 +179,7 @@ func problemsOfReport(r wire.HealthReport, now time.Time) (list []problem.Proble
 	nodes := []string{r.Name}
 	for _, p := range r.Problems {
 		list = append(list, problem.Problem{
-			Code:  cmp.Or(p.Code, problem.CodeOfOlderText(p.Description)),
+			Code:  cmp.Or(p.Code, problem.CodeOfOlderText(p.Description, p.NextStep)),
 			Nodes: nodes, What: p.Description, Next: p.NextStep,
 			Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
 			Since: now.Add(-time.Duration(p.Seconds) * time.Second),

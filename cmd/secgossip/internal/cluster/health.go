@@ -169,7 +169,7 @@ func healthOf(a healthAnswers, now time.Time) Health {
 
 // codeOf returns the code of a problem from an agent of any release.
 func codeOf(p *secgossipv1.Problem) string {
-	return cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat()))
+	return cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat(), p.GetNext()))
 }
 
 // AddProblem appends a problem from the agent to the warnings or the advice.
