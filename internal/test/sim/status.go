@@ -107,12 +107,25 @@ func (h *host) isJustified(code string, at *host) bool {
 		return h.hasTrouble(isolated | impaired)
 	case "tcp-blocked":
 		return h.IsBehindNAT || h.hasTrouble(isolated)
-	case "quarantine": // a round trip takes the whole probe timeout, so each lost probe causes a false report
-		return w.traits.roundTrip >= time.Second && w.traits.lossRate > 0
+	case "quarantine":
+		return h.mayHaveSentFalseReports()
 	case "old-agent", "held-back":
 		return w.traits.oldProtocol > 0
 	}
 	return false
+}
+
+// mayHaveSentFalseReports reports whether the host has often suspected live members. It does so in each outage, and for
+// each lost probe if a round trip takes the whole probe timeout.
+func (h *host) mayHaveSentFalseReports() bool {
+	const minReports, reportAge = 8, 70 * time.Minute
+	w, reports := h.world, 0
+	for _, p := range w.periods {
+		if p.isOn(h.machine) && p.isTroubleSince(isolated, time.Now().Add(-reportAge)) {
+			reports += len(w.members) - 1
+		}
+	}
+	return reports >= minReports || w.traits.roundTrip >= time.Second && w.traits.lossRate > 0
 }
 
 // missedEventTime is how long `status` warns of a missed event.
