@@ -121,7 +121,7 @@ func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 // checkCommand checks that a command has given a result. Its step checks the content of that result.
 func (s *step) checkCommand(c *client, at *host, name string, r result) {
 	hasResult := r.code == 0 || r.stdout != "" && (r.code == exitFailed || r.code == exitSilent) && !isBrokenOff(r) ||
-		isRightfulError(name, r)
+		isRightfulError(name, r) || s.isReplacedBeforeAnswer(r)
 	if e := c.excuseCommand(at, name, r); s.number > 0 {
 		s.expectUnlessf(e, commandsWork, hasResult, "%s at %s ended with %v", name, at.name, r)
 	} else if e == "" && !hasResult {
@@ -144,6 +144,14 @@ func isBrokenOff(r result) bool {
 func isRightfulError(name string, r result) bool {
 	text := map[string]string{"get": "has no value", "keys": "rotation is"}[name] // getValue checks the first text
 	return r.code == exitFailed && text != "" && strings.Contains(r.stderr, text)
+}
+
+// isReplacedBeforeAnswer reports whether `set` has rightly reported its release as unconfirmed, because a second keeper
+// has answered with a later release; see delivery.md.
+func (w *world) isReplacedBeforeAnswer(r result) bool {
+	isLater := func(other *release) bool { return other.arguments()[0] == "set" && other.begunAt.After(r.begunAt) }
+	return r.code == exitFailed && strings.Contains(r.stderr, "another client has set a later value") &&
+		strings.Contains(r.stderr, "get "+releaseName) && slices.ContainsFunc(w.releases, isLater)
 }
 
 // pickClient returns a client that may fire events and set values.
