@@ -124,6 +124,16 @@ func (p *progress) reportSoonLocked() {
 	}
 }
 
+// syncSoon syncs and reports the changed outcomes early. A revocation needs that, because a restart does not deliver
+// the events of a revoked client again. Only the stored outcomes then show their runs.
+func (p *progress) syncSoon() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isScheduled {
+		p.reportEarlyLocked()
+	}
+}
+
 // reportEarlyLocked schedules a report as soon as endReportPause allows.
 func (p *progress) reportEarlyLocked() {
 	if now := time.Now(); !p.earlyReportAt.After(now) {

@@ -111,6 +111,7 @@ func (r *Runner) addIssuer(m *link.Issuer) error {
 func (r *Runner) addRevocation(m *link.Revocation) error {
 	r.revocations.Learn([][]byte{m.Statement, m.Credential})
 	r.client.nextCheck = time.Time{} // the revoked keeper may have issued the client
+	r.progress.syncSoon()
 	return nil
 }
 

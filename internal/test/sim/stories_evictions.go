@@ -139,3 +139,25 @@ func (s *step) evictWithRivalKeeper() {
 	}
 	s.failf("evictions replace the key at once", "got no second rotation in 20 ties, want one after each lost tie")
 }
+
+// cutPowerAfterClientEviction loses the unsynced results of an event that no restart delivers again. The host must
+// still report that the runs had begun.
+func (s *step) cutPowerAfterClientEviction() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[0]
+	for range 4 { // a power cut may spare unsynced data
+		s.fireWork(h, filter{}, waitDone)
+		time.Sleep(3 * time.Second)
+		c, e := s.ci, s.newEvent("work", filter{node: h.name})
+		e.slowHost = h
+		s.fireEvent(c, h, e, waitNone)
+		time.Sleep(10 * time.Millisecond)
+		s.users.Go(func() { s.evictIdentity(s.beginClientEviction(c), h) })
+		time.Sleep(50 * time.Millisecond)
+		h.cutPower()
+		h.startAgent()
+		time.Sleep(3 * time.Second)
+		s.askOutcome(h, e)
+		s.recoverCluster()
+	}
+}

@@ -79,6 +79,7 @@ func listStories() map[string]func(*step) {
 
 		"evict-with-skewed-keeper": (*step).evictWithSkewedKeeper,
 		"blackout-after-eviction":  (*step).cutPowerAfterEviction,
+		"power-cut-after-evict":    (*step).cutPowerAfterClientEviction,
 		"eviction-in-a-rotation":   (*step).evictInRotation,
 		"eviction-without-keeper":  (*step).evictWithoutKeeper,
 		"evicted-event-expires":    (*step).missEventOfEvictedClient,
