@@ -190,6 +190,7 @@ func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err er
 func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.file.syncEarlierRun()
 	all, err := p.file.read()
 	if err != nil {
 		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)

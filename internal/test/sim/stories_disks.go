@@ -70,3 +70,24 @@ func (s *step) cutPowerAfterFirstBoot() {
 		})
 	}
 }
+
+// cutPowerAfterKill kills an agent between the write and the sync of a result. If the next agent reports that result,
+// it must survive a power cut.
+func (s *step) cutPowerAfterKill() {
+	s.foundCluster(plainTraits(1, 1))
+	h := s.members[0]
+	for range 8 { // a power cut may spare unsynced data
+		e := s.newEvent("work", filter{})
+		e.slowHost = h
+		s.fireEvent(s.admin, h, e, waitNone)
+		for limit := time.Now().Add(2 * slowRun); !e.hasEndedOn(h, time.Now()) && time.Now().Before(limit); {
+			time.Sleep(200 * time.Microsecond)
+		}
+		for _, stop := range []func(){h.killAgent, h.cutPower} {
+			stop()
+			h.startAgent()
+			time.Sleep(time.Second)
+			s.askOutcome(h, e)
+		}
+	}
+}

@@ -108,6 +108,7 @@ func listStories() map[string]func(*step) {
 		"agent-without-keeper":      (*step).skipAgentWithoutKeeper,
 		"power-cut-after-event":     (*step).cutPowerAfterAccepting,
 		"power-cut-after-boot":      (*step).cutPowerAfterFirstBoot,
+		"power-cut-after-kill":      (*step).cutPowerAfterKill,
 		"power-cut-in-query":        (*step).cutPowerInQuery,
 		"outcome-after-restore":     (*step).askOutcomeAfterRestore,
 
