@@ -25,7 +25,7 @@ func (p *process) reconfigure(c *link.Reconfigure) (changed []string, err error)
 	}
 	own := p.credential.Load()
 	if signed := own.Credential.Term().Signed; identity.Credential.Term().Signed.Before(signed) &&
-		!signed.After(time.Now()) { // a date from a clock that was ahead shows no order
+		!signed.After(time.Now().Add(pki.Tolerance)) { // a date from a clock that was ahead shows no order
 		// The credential on disk is older than the one in use, because a write failed or an old file was
 		// restored. Prefer the credential in use, which expires later.
 		certificate, err := p.identity.Identity.Certificate()
