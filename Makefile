@@ -277,26 +277,24 @@ RELEASE_PARTS := search races secretmemory container fuzz manual installed wine 
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 # Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
-# Many parts mostly wait, so the search runs meanwhile at low priority. A background job would ignore Ctrl-C.
+# The search is the first part, because it fails most often.
 .PHONY: release-check
 release-check: ## Run the slow checks as root, before a release
 	@mkdir -p bin && : >bin/release-check.txt
-	@check() { \
+	@for part in $(RELEASE_PARTS); do \
 		begin=$$(date +%s); result=passed; machine=complete; \
-		if [ $$1 = container ]; then machine=; fi; \
-		if [ $$1 = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
-		elif ! TEST_MACHINE=$$machine nice -n $$2 $(MAKE) --no-print-directory $$1 FUZZTIME=2000x; then result=FAILED; fi; \
-		echo "$$1: $$result ($$(($$(date +%s) - begin)) s)" >>bin/release-check.txt; \
-	}; \
-	for part in $(filter search,$(RELEASE_PARTS)); do check $$part 19; done >&2 | \
-		for part in $(filter-out search,$(RELEASE_PARTS)); do check $$part 0; done </dev/null
+		if [ $$part = container ]; then machine=; fi; \
+		if [ $$part = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
+		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2000x; then result=FAILED; fi; \
+		echo "$$part: $$result ($$(($$(date +%s) - begin)) s)" >>bin/release-check.txt; \
+	done
 	@cat bin/release-check.txt && test "$$(grep -vc FAILED bin/release-check.txt)" = $(words $(RELEASE_PARTS))
 	@echo "release-check passed"
 
 .PHONY: search
 search:
-	@$(MAKE) --no-print-directory simulate SIM=-all
-	bin/sim/simulator -new 1000
+	@$(MAKE) --no-print-directory simulate SIM='-new 1000'
+	bin/sim/simulator -all
 	bin/sim/simulator -seeds 1-100 -replay
 
 .PHONY: fmt
