@@ -48,7 +48,7 @@ func (r *Renewer) currentCredential() *pki.Credential {
 func (r *Renewer) Run(ctx context.Context) {
 	for {
 		chance := rand.Float64()
-		if !r.sleepUntil(ctx, func() time.Time { return r.dueAt(chance) }) || !r.RenewWithRetries(ctx) {
+		if !r.sleepFor(ctx, func() time.Duration { return time.Until(r.dueAt(chance)) }) || !r.RenewWithRetries(ctx) {
 			return
 		}
 		if !retry.Sleep(ctx, clockCheckInterval) { // avoid a busy loop if the new certificate is due at once
@@ -88,8 +88,9 @@ func (r *Renewer) RenewWithRetries(ctx context.Context) bool {
 			r.Logger.Warn("no keeper has renewed the certificate of this node yet",
 				"until", former.NotAfter, "error", err)
 		}
-		retryAt := time.Now().Add(pause).Round(0) // wall clock, which keeps running while the host is suspended
-		if !r.sleepUntil(ctx, func() time.Time { return retryAt }) {
+		// Either clock ends the pause. The monotonic clock stops in a suspend, and the wall clock may be set back.
+		retryAt := time.Now().Add(pause)
+		if !r.sleepFor(ctx, func() time.Duration { return min(time.Until(retryAt), time.Until(retryAt.Round(0))) }) {
 			return false
 		}
 	}
@@ -158,15 +159,15 @@ func (r *retryState) planRetry(former *pki.Credential, now time.Time) (pause tim
 	return r.pause - rand.N(r.pause/4), shouldLog
 }
 
-// clockCheckInterval is how often sleepUntil reads the clock, so that it does not oversleep after a suspend
+// clockCheckInterval is how often sleepFor reads the clock, so that it does not oversleep after a suspend
 // or a clock change.
 const clockCheckInterval = 10 * time.Second
 
-// sleepUntil sleeps until the time that the function deadline returns. It calls deadline again after each
+// sleepFor sleeps while the function timeLeft returns a positive duration. It calls timeLeft again after each
 // clockCheckInterval and after each value on r.Wake. It returns false if ctx ends.
-func (r *Renewer) sleepUntil(ctx context.Context, deadline func() time.Time) bool {
+func (r *Renewer) sleepFor(ctx context.Context, timeLeft func() time.Duration) bool {
 	for {
-		left := time.Until(deadline())
+		left := timeLeft()
 		if left <= 0 {
 			return ctx.Err() == nil
 		}

@@ -220,3 +220,17 @@ func (s *step) promoteAfterClocksWereAhead() {
 	s.signTrustList()
 	s.recoverCluster()
 }
+
+// failRenewalWithClockAhead sets the clock of a host back while the host waits to repeat a renewal.
+func (s *step) failRenewalWithClockAhead() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[2]
+	s.cutOffDuring(h, func() {
+		s.passWeeks(3)
+		defer h.beginTrouble(wrongClock).endPeriod()
+		h.ClockOffset = time.Hour
+		time.Sleep(detectionTime)
+		h.ClockOffset = 0
+	})
+	s.recoverCluster()
+}
