@@ -121,3 +121,11 @@ func TestAgentCannotMakeARolloutSignAStepAgain(t *testing.T) {
 		t.Errorf("got %d events in %d calls, want one event in 3 calls", len(agent.events), agent.calls)
 	}
 }
+
+// A wait for a value detects an omitted host by this count.
+func TestListOfValuesCountsLiveMembers(t *testing.T) {
+	listed, err := startFleet(t, 2).agent.ListValues(t.Context(), &secgossipv1.ListValuesRequest{})
+	if err != nil || listed.GetLiveCount() != 3 {
+		t.Errorf("got %v, %v, want 3 live members", listed, err)
+	}
+}

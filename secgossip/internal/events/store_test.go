@@ -110,8 +110,9 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		t.Errorf("when the first has waited: got %q, want that earlier ones may still come", got)
 	}
 	now = now.Add(OrderWait / 2)
-	if ready, _ := s.processTimeouts(now.Add(OrderWait), true); !slices.Equal(eventNames(ready), []string{"8", "9", "10"}) {
-		t.Errorf("when they have waited: got %q, want 8, 9 and 10", eventNames(ready))
+	released, _ := s.processTimeouts(now.Add(OrderWait), true)
+	if !slices.Equal(eventNames(released), []string{"8", "9", "10"}) {
+		t.Errorf("when they have waited: got %q, want 8, 9 and 10", eventNames(released))
 	}
 	if got := add(11, now.Add(OrderWait)); !slices.Equal(got, []string{"11"}) {
 		t.Errorf("the next: got %q, want that it waits for nothing", got)
