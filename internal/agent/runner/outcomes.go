@@ -120,14 +120,6 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	return all, nil
 }
 
-// syncEarlierRun flushes the lines that an earlier agent has written but not synced, so that a power cut cannot change
-// a reported result. After an error, the first change still rewrites the file.
-func (f *outcomeFile) syncEarlierRun() {
-	if file, err := os.OpenFile(f.path, os.O_WRONLY, 0); err == nil {
-		_ = errors.Join(file.Sync(), file.Close())
-	}
-}
-
 // appendOutcome appends a change to the file. If the write fails, it keeps the change for a retry.
 func (f *outcomeFile) appendOutcome(change storedOutcome) {
 	if f.path == "" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -190,7 +191,7 @@ func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err er
 func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.file.syncEarlierRun()
+	_ = disk.SyncFile(p.file.path) // after an error, the first change still rewrites the file
 	all, err := p.file.read()
 	if err != nil {
 		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)

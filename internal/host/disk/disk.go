@@ -137,6 +137,16 @@ func Write(path string, content []byte) error {
 	return err
 }
 
+// SyncFile syncs an existing file. A killed process may have left unsynced data, which the next process can read. That
+// process calls SyncFile before it relies on the data, because a power cut could still remove it.
+func SyncFile(path string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Sync(), file.Close())
+}
+
 // SyncFolder syncs a folder, so that its entries survive a power cut. It does nothing on Windows.
 func SyncFolder(path string) error {
 	if runtime.GOOS == "windows" {

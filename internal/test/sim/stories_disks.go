@@ -4,6 +4,7 @@ package sim
 
 import (
 	"os"
+	"strings"
 	"time"
 )
 
@@ -89,5 +90,35 @@ func (s *step) cutPowerAfterKill() {
 			time.Sleep(time.Second)
 			s.askOutcome(h, e)
 		}
+	}
+}
+
+// cutPowerAfterUnsyncedEvent kills an agent between the write and the sync of an event. The next agent runs that event.
+// After a power cut, the host must not fetch the event again and report it as waiting for a busy handler.
+func (s *step) cutPowerAfterUnsyncedEvent() {
+	s.foundCluster(plainTraits(2, 1))
+	origin, h := s.members[0], s.members[1]
+	for range 4 { // a power cut may spare unsynced data
+		h.Disk.BeforeChange = func(operation, name string) {
+			if operation == "sync" && strings.Contains(name, "/events-") {
+				h.Disk.BeforeChange = nil
+				h.endAgent(killing)
+			}
+		}
+		e := s.fireWork(origin, filter{}, waitNone)
+		<-h.agent.Done
+		h.startAgent()
+		for range 2 {
+			time.Sleep(time.Second)
+			slow := s.newEvent("work", filter{})
+			slow.slowHost = h
+			s.fireEvent(s.admin, h, slow, waitNone)
+		}
+		s.askOutcome(h, e)
+		h.cutPower()
+		h.startAgent()
+		time.Sleep(slowRun / 2)
+		s.askOutcome(h, e)
+		time.Sleep(saveTime)
 	}
 }
