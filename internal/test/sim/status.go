@@ -88,6 +88,8 @@ func (h *host) isJustified(code string, at *host) bool {
 		return h.hasTrouble(fullDisk)
 	case "handler-failed", "handler-changed", "value-failed":
 		return h.mayWarnOfFailure()
+	case "reload-needed":
+		return h.hasOpenSettings()
 	case "event-late":
 		return h.hasLateRun()
 	case "more-problems":
