@@ -37,3 +37,18 @@ func TestRunInTheJournalOfAnEarlierReleaseIsNotRepeated(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrRepeated)
 	}
 }
+
+// After OnBegun, the agent stores the handlers without a result as running. A duplicate must not be among them.
+func TestDuplicateEndsBeforeItCountsAsBegun(t *testing.T) {
+	needConfinement(t)
+	results, resultsAtBegin := make(chan Result, 2), make(chan int, 2)
+	config := newDisk(t).config(everyEvent(script(t, "exit 0")), results)
+	config.OnBegun = func(Event) { resultsAtBegin <- len(results) }
+	r := launch(t, config)
+	for _, want := range []int{0, 2} {
+		r.Dispatch(oneEvent)
+		if got := receive(t, resultsAtBegin); got != want {
+			t.Errorf("got %d results before OnBegun, want %d", got, want)
+		}
+	}
+}
