@@ -224,3 +224,19 @@ func (s *step) returnBehindNAT() {
 		s.awaitHealing()
 	}
 }
+
+// missEpochBehindNAT lets a host behind NAT miss the keeper's packets about a new epoch. The host must not try to fetch
+// the epoch from the other hosts behind NAT, whose gossip it then receives.
+func (s *step) missEpochBehindNAT() {
+	s.foundBehindNAT(7)
+	keeper := s.members[0]
+	for _, h := range s.members[1:] {
+		time.Sleep(time.Minute)
+		s.users.Go(func() { s.cutOffDuring(h, func() { time.Sleep(300 * time.Millisecond) }) })
+		time.Sleep(time.Millisecond)
+		r := s.callAgent(s.admin, keeper, "keys", "rotate")
+		if took := time.Since(r.begunAt); r.code != 0 || took > 5*time.Second {
+			s.failf("commands work without faults", "after %v: %v", took, r)
+		}
+	}
+}

@@ -102,6 +102,7 @@ func listStories() map[string]func(*step) {
 		"rotation-with-slow-clocks": (*step).rotateWithClocksBehind,
 		"restart-after-fast-clocks": (*step).restartAfterClocksWereAhead,
 		"keeper-after-fast-clocks":  (*step).promoteAfterClocksWereAhead,
+		"epoch-behind-nat":          (*step).missEpochBehindNAT,
 		"kill-before-event-sync":    (*step).cutPowerAfterUnsyncedEvent,
 		"renewal-with-clock-ahead":  (*step).failRenewalWithClockAhead,
 		"event-and-clock-jump":      (*step).fireDuringClockJump,

@@ -69,11 +69,14 @@ func (t *Transport) RecordDialFailure(name pki.Name) {
 const dialFailureLifetime = time.Minute
 
 // CanDial reports whether a dial to a peer will probably succeed. It returns false if the latest dial has
-// failed recently.
+// failed recently, or if only forwarded packets reach the peer.
 func (t *Transport) CanDial(peer *guard.Peer) bool {
 	p := t.sessions.get(peer.Name)
 	if p == nil {
 		return true
+	}
+	if p.isForwarded(time.Now()) && !p.isDirect() {
+		return false
 	}
 	failed := p.lastDialFailure.Load()
 	return failed == 0 || time.Since(t.startTime)-time.Duration(failed) > dialFailureLifetime

@@ -74,3 +74,16 @@ func TestPortCheckIsNoUnauthenticatedTraffic(t *testing.T) {
 		b.wantCounts("a port check", before, nil)
 	})
 }
+
+// A host behind NAT would wait for a timeout at each other such host, before it asks a host with a public address.
+func TestMemberWithOnlyForwardedPacketsIsNotDialled(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, _ := c.pairWithFirewall()
+		a.addPeers(b)
+		p := a.sessions.get(b.name)
+		p.forwarder.Store(&forwarder{p, time.Now()})
+		if a.CanDial(a.peerOf(b)) {
+			t.Error("CanDial is true, want false")
+		}
+	})
+}
