@@ -143,6 +143,9 @@ const forwardRenewalTimeout = 8 * time.Second
 
 // forwardRenewal forwards the renewal request of an expired node to a keeper.
 func (n *Node) forwardRenewal(request []byte) ([]byte, error) {
+	if own := n.roster.Get(n.config.Identity.Name); own != nil && n.roster.IsRevoked(own) {
+		return nil, pki.ErrRevoked // a certificate from an evicted keeper would lock the node out
+	}
 	if n.hasCertificateExpired() && (n.config.Renew == nil || !n.health.OwnCredential().HasRole(pki.RoleKeeper)) {
 		return nil, pki.ErrExpired // this node cannot reach a keeper as a member either
 	}

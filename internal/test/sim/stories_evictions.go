@@ -161,3 +161,21 @@ func (s *step) cutPowerAfterClientEviction() {
 		s.recoverCluster()
 	}
 }
+
+// returnToEvictedKeeper starts a host with an expired certificate while only an evicted keeper answers. Members would
+// refuse a certificate from that keeper for ever.
+func (s *step) returnToEvictedKeeper() {
+	t := plainTraits(3, 2)
+	t.isAged = true
+	s.foundCluster(t)
+	keeper, evicted, h := s.members[0], s.members[1], s.members[2]
+	time.Sleep(saveTime)
+	h.cutPower()
+	s.evictIdentity(s.beginHostEviction(evicted), keeper)
+	s.passWeeks(3)
+	s.cutOffDuring(keeper, func() {
+		h.startAgent()
+		time.Sleep(10 * time.Second)
+	})
+	s.recoverCluster()
+}
