@@ -51,7 +51,7 @@ func (s *step) recoverCluster() {
 	}
 	await("accepted events run", s.verifyEvents)
 	await("member events arrive", s.verifyMemberEvents)
-	s.settleReleases()
+	deadline = deadline.Add(s.settleReleases())
 	await("one epoch is in use", func() error { return s.verifyEpoch(s.members, false) })
 	at := pick(s, s.members...) // the same host for each attempt, so that no other host hides a false warning
 	await("status is true", func() error { return s.verifyStatus(at) })

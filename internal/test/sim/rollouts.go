@@ -179,14 +179,28 @@ func (w *world) verifyRelease(r *release) error {
 	return nil
 }
 
-// settleReleases sets a good release, so that no host retries an earlier release or warns of it.
-func (s *step) settleReleases() {
+// settleReleases sets a good release, so that no host retries an earlier release or warns of it. It returns how
+// long it has waited for a second attempt.
+func (s *step) settleReleases() time.Duration {
 	if len(s.releases) == 0 {
-		return
+		return 0
 	}
+	const maxLead = 2*time.Minute + maxSkew // of a Lamport time from a host with a skewed clock
+	isAhead := s.hadTrouble(wrongClock, s.begunAt) && s.hadTrouble(skewedClock, time.Now().Add(-maxLead))
+	if s.setGoodRelease(lamportIsAhead.onlyIf(isAhead)) || !isAhead {
+		return 0
+	}
+	time.Sleep(maxLead)
+	s.setGoodRelease("")
+	return maxLead
+}
+
+// setGoodRelease checks and reports whether a new release is done on all hosts.
+func (s *step) setGoodRelease(e excuse) bool {
 	r := s.deployRelease(s.admin, s.members[0], s.newRelease(bySet, 0))
-	for _, h := range s.members {
-		s.expectf("a rollback wins", h.releaseFilter != bothReleaseFilters || r.reportedState(h) == stateDone,
-			"%s lacks release %d: %v", h.name, r.number, r.result)
-	}
+	isDone := !slices.ContainsFunc(s.members, func(h *host) bool {
+		return h.releaseFilter == bothReleaseFilters && r.reportedState(h) != stateDone
+	})
+	s.expectUnlessf(e, "a rollback wins", isDone, "a host lacks release %d: %v", r.number, r.result)
+	return isDone
 }
