@@ -112,7 +112,9 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 		if strings.Contains(r.stderr, "issued by a keeper that was revoked") {
 			e = cmp.Or(e, h.excuseCertificate(since))
 		}
-		if strings.Contains(r.stderr, "does not accept its node") && h.excuseOutsider(since) == certExpired {
+		awaitsRenewal := strings.Contains(r.stderr, "does not accept its node") ||
+			strings.Contains(r.stderr, "is not running yet")
+		if awaitsRenewal && h.excuseOutsider(since) == certExpired {
 			e = cmp.Or(e, certExpired)
 		}
 		switch name {
