@@ -20,8 +20,8 @@ import (
 //
 // When either host receives the other's record, it signs a later record. Every node therefore sees the two
 // runs alternate, or receives a record of one run while the other run is active. A single host returns to an
-// earlier run only if its clock was set back and a record of that run arrives late. That causes two returns
-// at most: the late record, and the record that overtakes it.
+// earlier run only if its clock was set back and a record of that run arrives late. The present run then
+// overtakes that record, which is another return.
 type copyDetector struct {
 	mu     sync.Mutex
 	byNode map[pki.Name]*runHistory // only nodes that were seen with more than one run
@@ -31,6 +31,7 @@ type copyDetector struct {
 type runHistory struct {
 	formerBoot   [wire.BootSize]byte // boot nonce of the run before the latest run
 	returns      int                 // number of returns to the former run, at most copyReportTime apart
+	returnedBoot [wire.BootSize]byte // boot nonce of the run that returned last
 	lastReturn   time.Time           // time of the last return to the former run
 	lastEvidence time.Time           // when both runs were last seen active; zero if never
 	addresses    [2]netip.AddrPort   // addresses that the two runs advertise
@@ -78,7 +79,8 @@ func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 
 // minRunSwitchbacks is how often records must switch back to the previous run if a restart with a wrong clock can
 // explain them. That applies to records with one address or a date in the future. Otherwise one switch back is enough.
-const minRunSwitchbacks = 3
+// Members often hold two different records of an earlier run, its first and its last. These cause three switches back.
+const minRunSwitchbacks = 4
 
 // noteRun records that a node's record has switched to another run. It reports whether this is new evidence
 // of a copy that was not being reported.
@@ -94,8 +96,10 @@ func (c *copyDetector) noteRun(before, current *guard.Peer, mayBeRestart bool) b
 	if time.Since(s.lastReturn) > copyReportTime {
 		s.returns = 0
 	}
-	s.returns++
-	s.lastReturn = time.Now()
+	if s.returns == 0 || s.returnedBoot != current.Record.Boot { // one run may overtake many earlier runs in turn
+		s.returns++
+	}
+	s.returnedBoot, s.lastReturn = current.Record.Boot, time.Now()
 	return (!mayBeRestart || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, current)
 }
 

@@ -257,8 +257,8 @@ func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 	})
 }
 
-// The records of a node alternate between two runs. After a clock correction, a single host can switch back twice:
-// with a late record, and with the record that overtakes it. Only a third switch back indicates a copy.
+// The records of a node alternate between two runs. After a clock correction, a single host can switch back three
+// times if it overtakes two late records. Only a fourth switch back indicates a copy.
 func TestRecordsOfAPossibleRestartIndicateACopyOnlyIfRepeated(t *testing.T) {
 	for _, isAhead := range []bool{true, false} { // if not, both runs have one address
 		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
@@ -270,7 +270,7 @@ func TestRecordsOfAPossibleRestartIndicateACopyOnlyIfRepeated(t *testing.T) {
 			} else {
 				m.NoteConcurrentRun(&before, &now)
 			}
-			for step, want := range []string{"", "", "", "two hosts run as node b"} {
+			for step, want := range []string{"", "", "", "", "two hosts run as node b"} {
 				now.Record.Sequence = before.Record.Sequence + 1
 				m.NoteRecord(&before, &now)
 				m.expectProblem(t, fmt.Sprintf("after start %d", step+2), want)
@@ -278,6 +278,18 @@ func TestRecordsOfAPossibleRestartIndicateACopyOnlyIfRepeated(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRunThatOvertakesManyEarlierRunsIsNoCopy(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
+		earlier := *n.b
+		for range 2 * minRunSwitchbacks {
+			earlier.Record.Boot[0]++
+			m.NoteRecord(n.b, &earlier)
+			m.NoteRecord(&earlier, n.b)
+		}
+		m.expectProblem(t, "after the late records", "")
+	})
 }
 
 // The node requests three callbacks, and no stream arrives.

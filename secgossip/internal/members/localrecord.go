@@ -159,18 +159,10 @@ func (r *LocalRecord) ObserveRecord(stored *guard.Peer) {
 	r.mu.Lock()
 	own := stored.Digest == sha256.Sum256(r.raw) || stored.Digest == sha256.Sum256(r.candidate)
 	r.mu.Unlock()
-	switch {
-	case own:
-	case stored.IsClockAhead(r.config.Now()):
-		r.Overtake(stored.Record.Sequence + overtakeMargin)
-	default:
+	if !own {
 		r.Overtake(stored.Record.Sequence)
 	}
 }
-
-// overtakeMargin covers the later records of a run whose sequences were in the future, and so rose in steps of two.
-// Other members may hold those records. If each overtook this run in turn, they would suggest a copy of this host.
-const overtakeMargin = 64
 
 // Overtake requests a record whose sequence is higher than both above and the current sequence. Run signs the
 // record, and the next sync spreads it.

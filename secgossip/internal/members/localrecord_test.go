@@ -287,15 +287,3 @@ func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
 		t.Errorf("two starts have the boot nonce %x", again)
 	}
 }
-
-// Members may hold different records of an earlier run. If each overtook this run in turn, they would suggest a copy.
-func TestOneRecordOvertakesAnEarlierRunFromTheFuture(t *testing.T) {
-	r, c, _ := newTestRecord(t, "", "203.0.113.1")
-	openLocalRecord(t, r)
-	running := wire.MarkSequence(c.record.Sequence+uint64(time.Hour.Milliseconds()), false)
-	leaving := wire.MarkSequence(running+1, false)
-	r.ObserveRecord(&guard.Peer{Record: wire.Record{Sequence: running}})
-	if err := r.publishAbove(0); err != nil || c.record.Sequence <= leaving {
-		t.Errorf("got sequence %d, %v, want more than %d", c.record.Sequence, err, leaving)
-	}
-}
