@@ -185,3 +185,25 @@ func (s *step) renewAfterEviction() {
 	s.evictIdentity(s.beginHostEviction(inviter), keeper)
 	s.awaitPromise(commandsWork, 2*time.Second, func() error { return s.verifySameMembers([]*host{keeper, h}) })
 }
+
+// useEpochThatLoses lets a keeper activate its epoch, while members replace that epoch with another keeper's. Chance
+// decides which epoch wins.
+func (s *step) useEpochThatLoses() {
+	s.foundCluster(plainTraits(3, 2))
+	keeper, rival, h := s.members[0], s.members[1], s.members[2]
+	for range 6 {
+		s.cutOffDuring(rival, func() {
+			s.users.Go(func() { s.callAgent(s.admin, rival, "keys", "install") })
+			s.callAgent(s.admin, keeper, "keys", "install")
+			s.users.Wait()
+		})
+		s.cutOffDuring(keeper, func() {
+			s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "use") })
+			s.callAgent(s.admin, rival, "join", h.Addr.String())
+			time.Sleep(time.Second)
+		})
+		s.awaitHealing()
+		s.users.Wait()
+		s.callAgent(s.admin, keeper, "keys", "rotate")
+	}
+}
