@@ -29,8 +29,9 @@ import (
 // After each change, LocalRecord signs a new record with a higher sequence. The record comes into force only
 // after the local roster has accepted it. memberlist and the sync of the transport then spread it.
 type LocalRecord struct {
-	config    LocalRecordConfig
-	isLeaving atomic.Bool
+	config     LocalRecordConfig
+	isLeaving  atomic.Bool
+	redrawOnce sync.Once // see ObserveRecord
 
 	resumeSignal   chan struct{} // holds a token when a new boot nonce is needed
 	overtakeSignal chan struct{} // holds a token when a record with a higher sequence is needed
@@ -158,7 +159,13 @@ const recordAnnounceTimeout = time.Second
 func (r *LocalRecord) ObserveRecord(stored *guard.Peer) {
 	r.mu.Lock()
 	own := stored.Digest == sha256.Sum256(r.raw) || stored.Digest == sha256.Sum256(r.candidate)
+	isStarted := r.raw != nil
 	r.mu.Unlock()
+	// A member may have dropped the traffic keys of this run for the late record, and never derives them again. The
+	// nonce changes only once, because members detect a copy by returning nonces.
+	if !own && isStarted && stored.IsClockAhead(r.config.Now()) {
+		r.redrawOnce.Do(r.redrawBootNonce)
+	}
 	if !own {
 		r.Overtake(stored.Record.Sequence)
 	}

@@ -95,6 +95,7 @@ func newTestRecord(t *testing.T, bind string, addresses ...string) (*LocalRecord
 	return NewLocalRecord(LocalRecordConfig{
 		Self: self, Credential: []byte{1}, Boot: NewBootNonce(wire.Version{}), Roster: c, Announcer: c,
 		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list,
+		Transport: new(bootRecorder),
 	}), c, h
 }
 
@@ -285,5 +286,25 @@ func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
 	version := wire.Version{Minor: wire.Minor}
 	if first, again := NewBootNonce(version), NewBootNonce(version); again == first {
 		t.Errorf("two starts have the boot nonce %x", again)
+	}
+}
+
+// bootRecorder is a fake transport that stores each new boot nonce.
+type bootRecorder struct {
+	Transport
+	boots [][wire.BootSize]byte
+}
+
+func (b *bootRecorder) SetBoot(boot [wire.BootSize]byte) { b.boots = append(b.boots, boot) }
+
+func TestLateRecordsFromTheFutureCauseOneNewBootNonce(t *testing.T) {
+	r, c, _ := newTestRecord(t, "", "203.0.113.1")
+	transport := r.config.Transport.(*bootRecorder)
+	openLocalRecord(t, r)
+	for range 2 {
+		r.ObserveRecord(&guard.Peer{Record: wire.Record{Sequence: c.record.Sequence + uint64(time.Hour.Milliseconds())}})
+		if err := r.publishAbove(0); err != nil || len(transport.boots) != 1 {
+			t.Errorf("got %d new nonces, %v, want 1", len(transport.boots), err)
+		}
 	}
 }
