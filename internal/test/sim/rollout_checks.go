@@ -36,6 +36,9 @@ func (w *world) checkRollout(r *release) {
 		isBlamed := !slices.Contains([]string{"", stateDone, stateNoHandler, "not started"}, r.reportedState(h))
 		e = cmp.Or(e, stepHostIsLost.onlyIf(isBlamed && r.excuseHost(h) != ""))
 	}
+	if strings.Contains(r.result.stderr, "no host has a handler") { // a new host may know only itself
+		e = cmp.Or(e, r.agent.excuseOutsider(r.begunAt))
+	}
 	w.expectUnlessf(e, rolloutsEndRight, false, "release %d stopped without a cause: %v", r.number, r.result)
 }
 
