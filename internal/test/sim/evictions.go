@@ -5,7 +5,6 @@ package sim
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -227,7 +226,7 @@ func (h *host) listRevocations() (names []string, _ error) {
 func (w *world) noteEvictionWarnings() {
 	for _, e := range w.evictions {
 		h := w.findHost(e.name)
-		if e.isOpen() && h != nil && h.isKeeper && !strings.Contains(e.output, "secgossip set") {
+		if e.isOpen() && h != nil && h.isKeeper && !e.advisesSet("") {
 			e.output += w.askAgent(w.members[0], "status").stdout
 		}
 	}

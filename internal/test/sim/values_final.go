@@ -4,9 +4,9 @@ package sim
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // This file checks the values that a cluster ends with.
@@ -123,6 +123,11 @@ func (w *world) isValueEnded(v *value) bool {
 // excuseValue returns an excuse if `evict` or `status` has shown the command that sets a value again.
 func (w *world) excuseValue(name string) excuse {
 	return valueEnded.onlyIf(slices.ContainsFunc(w.evictions, func(e *eviction) bool {
-		return e.isOpen() && strings.Contains(e.output, "secgossip set "+name)
+		return e.isOpen() && w.findHost(e.name) != nil && e.advisesSet(name)
 	}))
+}
+
+// advisesSet reports whether the output has a command that sets a value again. Hints repeat the caller's flags.
+func (e *eviction) advisesSet(name string) bool {
+	return regexp.MustCompile(`secgossip (--\S+ \S+ )*set ` + name).MatchString(e.output)
 }
