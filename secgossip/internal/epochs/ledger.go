@@ -38,9 +38,14 @@ type Ledger struct {
 type pendingEpoch struct {
 	commitment [32]byte
 	issuedAt   time.Time
+	receivedAt time.Time
 	statements [][]byte // pairs of statement and credential; the install statement is first
 	hasUse     bool
 }
+
+// secretWait is how long a pending epoch excludes a losing epoch with the same number. Its secret may never arrive,
+// because its keeper may be lost. Any member that has the secret announces the epoch again.
+const secretWait = 5 * time.Second
 
 // MaxPendingEpochs is the maximum number of announced epochs that wait for their secret.
 const MaxPendingEpochs = 4
@@ -235,8 +240,8 @@ func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error
 	if _, room := findRoomForEpoch(l.file.Keyring(), s.Number); !isStored && !room {
 		return false, nil // the keyring is full of later epochs
 	}
-	if p := l.pendingEpochs[s.Number]; p != nil &&
-		(p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements[0])) {
+	if p := l.pendingEpochs[s.Number]; p != nil && (p.commitment == s.Commitment ||
+		!winsTieBreak(s.Raw, p.statements[0]) && time.Since(p.receivedAt) < secretWait) {
 		return false, nil
 	}
 	if l.pendingEpochs[s.Number] == nil && !l.makeRoomLocked(s.Number) {
@@ -245,6 +250,7 @@ func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error
 	l.pendingEpochs[s.Number] = &pendingEpoch{
 		commitment: s.Commitment,
 		issuedAt:   s.IssuedAt,
+		receivedAt: time.Now(),
 		statements: [][]byte{s.Raw, s.Credential},
 	}
 	return true, nil

@@ -481,3 +481,18 @@ func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 		t.Errorf("in another cluster: got %v, want ErrForeign", err)
 	}
 }
+
+func TestEpochWithoutASecretDoesNotBlockItsNumber(t *testing.T) {
+	c := newCluster(t, "demo")
+	lost, other := c.epoch(c.keeper("a"), 2, nil), c.epoch(c.keeper("b"), 2, nil)
+	if winsTieBreak(other.install[0], lost.install[0]) {
+		lost, other = other, lost
+	}
+	file, _ := c.keyring(t.TempDir())
+	l := c.epochs(file)
+	l.Learn(lost.install)
+	l.pendingEpochs[2].receivedAt = time.Now().Add(-secretWait)
+	if wanted := l.Learn(other.install); !slices.Equal(wanted, []wire.SecretRequest{other.SecretRequest}) {
+		t.Errorf("got requests for %v, want %v", wanted, other.SecretRequest)
+	}
+}
