@@ -222,6 +222,12 @@ func (w *world) isWarningJustified(at *host, warning warning) bool {
 	if warning.Code == "handler-failed" && slices.ContainsFunc(w.evictions, isRevoked) {
 		return true // the eviction has prevented a run that was about to start
 	}
+	if warning.Code == "value-not-run" && slices.ContainsFunc(w.releases, func(r *release) bool {
+		return r.client.eviction != nil && r.begunAt.After(w.recoveredAt) &&
+			strings.Contains(warning.What, "value release is not completed: its client "+r.client.name+" was evicted")
+	}) {
+		return true
+	}
 	if warning.Code == "eviction-unconfirmed" {
 		return w.mayLackConfirmation()
 	}
