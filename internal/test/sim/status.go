@@ -155,12 +155,13 @@ func (h *host) hasLateRun() bool {
 	return false
 }
 
-// mayFollowLostRun reports whether the agent may have queued a later event before r, and has ended before that run
-// began. handlers.md calls r late then too.
+// mayFollowLostRun reports whether the agent may have queued a later event before r, whose run a stop or an
+// eviction then prevented. handlers.md calls r late then too.
 func (h *host) mayFollowLostRun(r *run) bool {
 	return slices.ContainsFunc(h.world.events, func(later *event) bool {
 		return later.name == r.program && later.number > r.input && later.firedAt.Before(r.startedAt) &&
-			len(h.runs[runKey{r.program, later.number}]) == 0 && h.hadTrouble(down, later.firedAt)
+			len(h.runs[runKey{r.program, later.number}]) == 0 &&
+			(h.hadTrouble(down, later.firedAt) || later.client.eviction != nil)
 	})
 }
 
