@@ -71,7 +71,7 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 		l.firstArrival = now
 	}
 	l.events = append(l.events, events...)
-	isComplete := !isHolding && !b.store.hasWaitingEvents()
+	isComplete := !isHolding && !b.store.hasWaitingEvents(now)
 	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.firstArrival) < maxLateEventsDelay {
 		return nil
 	}
@@ -93,9 +93,13 @@ func sortByLamportTime(events []Event) []Event {
 	return events
 }
 
-// hasWaitingEvents reports whether an event waits for its payload or for an earlier event of its origin.
-func (s *store) hasWaitingEvents() bool {
-	return s.hasOrigin(func(_ wire.Origin, o *originEvents) bool { return len(o.waitingEvents) > 0 })
+// hasWaitingEvents reports whether an event waits for its payload or for an earlier event of its origin. It
+// ignores a payload that is missing for PayloadOrderWait, because that event may stay until it expires.
+func (s *store) hasWaitingEvents(now time.Time) bool {
+	isAwaited := func(w waitingEvent) bool { return !w.event.needsPayload || now.Sub(w.queuedAt) < PayloadOrderWait }
+	return s.hasOrigin(func(_ wire.Origin, o *originEvents) bool {
+		return slices.ContainsFunc(o.waitingEvents, isAwaited)
+	})
 }
 
 // hasOtherRun reports whether the store knows another run of the same node.

@@ -339,3 +339,14 @@ func TestPayloadOfAnUntrackedEventLosesNoWaitingEvent(t *testing.T) {
 		t.Errorf("delivered %q, want %q with the payload", got, want)
 	}
 }
+
+func TestLostPayloadDelaysOtherOriginsOnlyOnce(t *testing.T) {
+	s, now := newStore(new(counts)), time.Now()
+	o := s.originLocked(wire.Origin{}, originBaseline{}, now)
+	o.waitingEvents = []waitingEvent{{1, Event{needsPayload: true}, now}}
+	for wait, want := range map[time.Duration]bool{PayloadOrderWait - 1: true, PayloadOrderWait: false} {
+		if got := s.hasWaitingEvents(now.Add(wait)); got != want {
+			t.Errorf("after %v: got %t, want %t", wait, got, want)
+		}
+	}
+}
