@@ -234,3 +234,20 @@ func (s *step) failRenewalWithClockAhead() {
 	})
 	s.recoverCluster()
 }
+
+// restartWithEventFromFuture corrects all clocks during a restart. The stored event is not valid yet, and must not
+// count as an event without a handler.
+func (s *step) restartWithEventFromFuture() {
+	s.foundCluster(plainTraits(1, 1))
+	h := s.members[0]
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 2*time.Hour)
+	time.Sleep(detectionTime)
+	s.users.Go(func() { s.fireEvent(s.admin, h, s.newEvent("ship", filter{}), waitDone) })
+	time.Sleep(time.Second / 2) // coalescing still holds the event
+	h.cutPower()
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	h.startAgent()
+	s.recoverCluster()
+}

@@ -71,6 +71,11 @@ func (b *Bus) redeliverLoggedEvents() {
 	if len(later) == 0 {
 		return
 	}
+	for _, e := range later { // without this notice, a waiting client would conclude that no handler matches
+		if event, err := b.verifyAtIssue(e); err == nil {
+			b.notifyAccepted(event)
+		}
+	}
 	b.tasks.Go(func() {
 		for retryTimer := retry.NewTimer(verifyRetry, verifyRetryMax); len(later) > 0; later = b.redeliver(later) {
 			retryTimer.RecordFailure()
@@ -122,15 +127,21 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 
 // recordMissedFromLog lists a logged event as missed, because it expired before a handler started.
 func (b *Bus) recordMissedFromLog(e loggedEvent) {
-	marked, err := wire.ParseOriginEvent(e.raw)
-	if err != nil {
-		return
-	}
 	// Ignore events that are no longer valid.
-	if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil {
-		event.Origin = b.origins.originName(marked.Origin)
+	if event, err := b.verifyAtIssue(e); err == nil {
 		b.recordMissed(event)
 	}
+}
+
+// verifyAtIssue verifies a logged event as of the time at which its client signed it.
+func (b *Bus) verifyAtIssue(e loggedEvent) (Event, error) {
+	marked, err := wire.ParseOriginEvent(e.raw)
+	if err != nil {
+		return Event{}, err
+	}
+	event, err := b.config.Verifier.VerifyExpired(marked.Event)
+	event.Origin = b.origins.originName(marked.Origin)
+	return event, err
 }
 
 // verifyLogged verifies a logged event again, because its client may have been revoked meanwhile.
