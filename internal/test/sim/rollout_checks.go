@@ -24,8 +24,9 @@ func (w *world) checkRollout(r *release) {
 		return
 	}
 	hasFailed := r.hasRun(r.failingHost, stateFailed) && r.reportedState(r.failingHost) == stateFailed
-	isOvertaken := w.mayBeOvertaken(r) &&
-		(strings.Contains(r.result.stderr, "another client") || strings.Contains(r.result.stdout, "a later event has run"))
+	blamesRival := strings.Contains(r.result.stderr, "another client") ||
+		strings.Contains(r.result.stdout, "a later event has run")
+	isOvertaken := w.mayBeOvertaken(r) && blamesRival
 	if hasFailed || isOvertaken {
 		// After the last step, the value may be replaced, or may fail on a host that has just returned.
 		isPastSteps := r.report.Value == strconv.Itoa(r.number) && !slices.ContainsFunc(r.runs, isSkipped)

@@ -251,3 +251,21 @@ func (s *step) restartWithEventFromFuture() {
 	h.startAgent()
 	s.recoverCluster()
 }
+
+// removeEpochWithClocksAhead removes an epoch while all clocks are ahead and a host is off. That host later rejects the
+// statement, so the keeper must rotate again.
+func (s *step) removeEpochWithClocksAhead() {
+	s.foundCluster(plainTraits(3, 1))
+	keeper, h := s.members[0], s.members[2]
+	s.callAgent(s.admin, keeper, "keys", "install")
+	s.callAgent(s.admin, keeper, "keys", "use")
+	h.killAgent()
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 30*time.Minute) // too little for a rotation by age
+	time.Sleep(detectionTime)
+	s.callAgent(s.admin, keeper, "keys", "remove", "1")
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	h.startAgent()
+	s.recoverCluster()
+}

@@ -75,6 +75,7 @@ func signAndVerify(trust *pki.Trust, key crypto.Signer, credential []byte, s wir
 type storedEpoch struct {
 	keyring.Epoch
 	install, use Statement // Raw is nil if the statement is missing
+	lastIssuedAt time.Time // latest time of all statements
 }
 
 // readEpoch returns an epoch with its statements. The result is zero if the keyring lacks the epoch.
@@ -86,8 +87,14 @@ func (l *Ledger) readEpoch(number uint64) storedEpoch {
 func (l *Ledger) parseEpoch(epoch keyring.Epoch) storedEpoch {
 	e := storedEpoch{Epoch: epoch}
 	for pair := range slices.Chunk(l.splitStatements(e.Epoch), 2) {
-		switch s, err := wire.ParseStatement(pair[0]); {
-		case err != nil:
+		s, err := wire.ParseStatement(pair[0])
+		if err != nil {
+			continue
+		}
+		if s.IssuedAt.After(e.lastIssuedAt) {
+			e.lastIssuedAt = s.IssuedAt
+		}
+		switch {
 		case s.Action == wire.ActionInstall:
 			e.install = Statement{s.Statement, pair[0], pair[1]}
 		case s.Action == wire.ActionUse && s.Commitment == e.Secret.Commitment():
