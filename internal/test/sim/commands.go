@@ -20,6 +20,7 @@ const home = "/etc/secgossip"
 // Exit codes of commands.
 const (
 	exitFailed  = 1
+	exitNoAgent = 3
 	exitRefused = 4
 	exitSilent  = 5
 )
