@@ -25,6 +25,8 @@ var replacements = []replacement{
 	{"go/runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
 	{"go/runtime/select.go", "cheaprandn(uint32(norder + 1))", "simCheaprand() % uint32(norder+1)"},
 	{"go/runtime/time.go", "t.rand = cheaprand()", "t.rand = simCheaprand()"},
+	{"go/runtime/time.go", "\tblocked uint32 //", "\tsimNumber uintptr\n@"},
+	{"go/runtime/time.go", "\tt.modify(when, period, f, arg, 0)\n\tt.init", "\tt.simNumber = simTimerCount.Add(1)\n@"},
 	{"go/runtime/proc.go", "if pp.schedtick%61 == 0 && ", "@!simIsOn && "},
 	{"go/internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "},
 
@@ -66,6 +68,9 @@ var prologues = []prologue{
 	{"go/runtime", "runqget", "if $1.runnext == 0 && $1.runqhead == $1.runqtail { return simDequeue(), false }"},
 	{"go/runtime", "runqempty", "if simNext != 0 || !simQueue.empty() { return false }"},
 	{"go/crypto/internal/fips140/drbg", "Read", "runtime.SimFill($1); return"},
+
+	// A select starts its timers in the order of these keys. The usual key is an address, which differs between runs.
+	{"go/runtime", "hchan.sortkey", "if c.timer != nil { return c.timer.simNumber }"},
 
 	// These edits only save time.
 	{"go/runtime", "gcComputeStartingStackSize", "return"},
