@@ -52,12 +52,11 @@ func (b *Bus) loadEvents() error {
 // the clock. Members order the runs of a node by Lamport time.
 func (b *Bus) witnessLoggedEvents() {
 	for _, raw := range b.predecessors.lastEvents(b.config.Origin.Node) {
-		marked, err := wire.ParseOriginEvent(raw)
 		isSame := func(e loggedEvent) bool { return bytes.Equal(e.raw, raw) }
-		if err != nil || slices.ContainsFunc(b.undeliveredEvents, isSame) {
+		if slices.ContainsFunc(b.undeliveredEvents, isSame) {
 			continue // verifyLogged advances the clock for an undelivered event
 		}
-		if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil {
+		if event, err := b.verifyAtIssue(loggedEvent{raw: raw}); err == nil {
 			b.witnessEvent(event)
 		}
 	}

@@ -161,14 +161,15 @@ func (r *LocalRecord) ObserveRecord(stored *guard.Peer) {
 	own := stored.Digest == sha256.Sum256(r.raw) || stored.Digest == sha256.Sum256(r.candidate)
 	isStarted := r.raw != nil
 	r.mu.Unlock()
+	if own {
+		return
+	}
 	// A member may have dropped the traffic keys of this run for the late record, and never derives them again. The
 	// nonce changes only once, because members detect a copy by returning nonces.
-	if !own && isStarted && stored.IsClockAhead(r.config.Now()) {
+	if isStarted && stored.IsClockAhead(r.config.Now()) {
 		r.redrawOnce.Do(r.redrawBootNonce)
 	}
-	if !own {
-		r.Overtake(stored.Record.Sequence)
-	}
+	r.Overtake(stored.Record.Sequence)
 }
 
 // Overtake requests a record whose sequence is higher than both above and the current sequence. Run signs the
