@@ -226,7 +226,7 @@ func (h *host) listRevocations() (names []string, _ error) {
 func (w *world) noteEvictionWarnings() {
 	for _, e := range w.evictions {
 		h := w.findHost(e.name)
-		if e.isOpen() && h != nil && h.isKeeper && !e.advisesSet("") {
+		if e.isOpen() && h != nil && h.isKeeper && !setHint.MatchString(e.output) {
 			e.output += w.askAgent(w.members[0], "status").stdout
 		}
 	}

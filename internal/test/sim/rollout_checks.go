@@ -39,7 +39,7 @@ func (w *world) checkRollout(r *release) {
 		e = cmp.Or(e, stepHostIsLost.onlyIf(isBlamed && r.excuseHost(h) != ""))
 	}
 	if strings.Contains(r.result.stderr, "no host has a handler") { // a new host may know only itself
-		e = cmp.Or(e, r.agent.excuseOutsider(r.begunAt))
+		e = cmp.Or(e, notJoinedYet.onlyIf(r.agent.excuseOutsider(r.begunAt) == notJoinedYet))
 	}
 	w.expectUnlessf(e, rolloutsEndRight, false, "release %d stopped without a cause: %v", r.number, r.result)
 }

@@ -106,7 +106,11 @@ func (s *step) cutPowerAfterUnsyncedEvent() {
 			}
 		}
 		e := s.fireWork(origin, filter{}, waitNone)
-		<-h.agent.Done
+		select {
+		case <-h.agent.Done:
+		case <-time.After(saveTime):
+			s.abortf("commands work without faults", "%s has not synced the event after %v", h.name, saveTime)
+		}
 		h.startAgent()
 		for range 2 {
 			time.Sleep(time.Second)

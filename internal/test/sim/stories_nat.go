@@ -225,8 +225,8 @@ func (s *step) returnBehindNAT() {
 	}
 }
 
-// missEpochBehindNAT lets a host behind NAT miss the keeper's packets about a new epoch. The host must not try to fetch
-// the epoch from the other hosts behind NAT, whose gossip it then receives.
+// missEpochBehindNAT lets a host behind NAT miss the keeper's packets about a new epoch. The keeper cannot dial the
+// host, so it must send its statement again.
 func (s *step) missEpochBehindNAT() {
 	s.foundBehindNAT(7)
 	keeper := s.members[0]

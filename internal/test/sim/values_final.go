@@ -127,7 +127,11 @@ func (w *world) excuseValue(name string) excuse {
 	}))
 }
 
-// advisesSet reports whether the output has a command that sets a value again. Hints repeat the caller's flags.
+// setHint matches a command that sets a value. Hints repeat the caller's flags.
+var setHint = regexp.MustCompile(`secgossip (?:--\S+ \S+ )*set ([\w.-]+)`)
+
+// advisesSet reports whether the output has a command that sets a value again.
 func (e *eviction) advisesSet(name string) bool {
-	return regexp.MustCompile(`secgossip (--\S+ \S+ )*set ` + name).MatchString(e.output)
+	hasName := func(match []string) bool { return match[1] == name }
+	return slices.ContainsFunc(setHint.FindAllStringSubmatch(e.output, -1), hasName)
 }
