@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -206,4 +207,19 @@ func (s *step) useEpochThatLoses() {
 		s.users.Wait()
 		s.callAgent(s.admin, keeper, "keys", "rotate")
 	}
+}
+
+// banDuringSlowRotations bans three names while a member cannot store epochs. The last ban waits for two rotations.
+func (s *step) banDuringSlowRotations() {
+	s.foundCluster(plainTraits(2, 1))
+	s.beginPeriod(fullDisk, s.members[1])
+	s.members[1].Disk.IsFull = true
+	for i := range 3 {
+		s.users.Go(func() {
+			r := s.callAgent(s.admin, s.members[0], "ban", "node", fmt.Sprint("x", i))
+			s.expectf(commandsWork, r.code == exitSilent, "got %v, want a result without one member", r)
+		})
+		time.Sleep(time.Second)
+	}
+	s.users.Wait()
 }

@@ -29,6 +29,9 @@ func (r *Rotator) replaceEpoch(ctx context.Context, revocations []*VerifiedRevoc
 	return done, nil
 }
 
+// replacementWait covers two rotations of three steps: the running rotation, and the next rotation of another caller.
+const replacementWait = 2 * 3 * RotateDeadline
+
 // awaitReplacement returns a rotation that has begun after the call. A running rotation does not count, because the
 // revoked identity may have received its epoch. Waiting callers share the next rotation, so that no caller starves.
 func (r *Rotator) awaitReplacement(ctx context.Context) (replacement, error) {
@@ -37,7 +40,7 @@ func (r *Rotator) awaitReplacement(ctx context.Context) (replacement, error) {
 			return *last, nil
 		}
 		own, err := r.rotateAfterRevocation(ctx)
-		if !errors.Is(err, ErrRotating) || time.Since(calledAt) > 3*RotateDeadline {
+		if !errors.Is(err, ErrRotating) || time.Since(calledAt) > replacementWait {
 			return own, err
 		}
 		if !retry.Sleep(ctx, syncRetryDelay) {
