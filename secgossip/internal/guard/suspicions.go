@@ -69,7 +69,8 @@ func (c suspicionCounter) addFalseSuspicion(
 		count += m.count
 		suspects += min(m.count, 1)
 	}
-	return !isExcused && count >= maxFalseSuspicions && suspects >= min(minFalseSuspects, nodeCount-1)
+	// One lossy link explains the suspicions of a single member, even if the cluster has no further member.
+	return !isExcused && count >= maxFalseSuspicions && suspects > 1 && suspects >= min(minFalseSuspects, nodeCount-1)
 }
 
 // ownSuspicions holds the members that the local memberlist has suspected recently, with the time of

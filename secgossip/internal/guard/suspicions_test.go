@@ -34,3 +34,16 @@ func TestOwnSuspicionsExcuseOtherMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestLossyLinkOfTwoMembersCausesNoQuarantine(t *testing.T) {
+	others := []pki.Name{"b", "d"}
+	for size, want := range map[int]bool{2: false, 3: true} {
+		c, got := make(suspicionCounter), false
+		for i := range maxFalseSuspicions {
+			got = c.addFalseSuspicion("a", others[i%(size-1)], size, false, testNow)
+		}
+		if got != want {
+			t.Errorf("%d members: got a quarantine: %t, want %t", size, got, want)
+		}
+	}
+}
