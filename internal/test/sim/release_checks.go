@@ -55,8 +55,24 @@ func (w *world) hasRival(r *release) bool {
 
 // mayBeOvertaken reports whether another release may count as later than r.
 func (w *world) mayBeOvertaken(r *release) bool {
-	return slices.ContainsFunc(w.releases, func(other *release) bool {
-		return other != r && (!other.wasSignedBefore(r.begunAt) || w.excuseOrder(other, r) != "")
+	return slices.ContainsFunc(w.releases, func(other *release) bool { return w.mayOvertake(other, r) })
+}
+
+func (w *world) mayOvertake(other, r *release) bool {
+	return other != r && (!other.wasSignedBefore(r.begunAt) || w.excuseOrder(other, r) != "")
+}
+
+// hasSkippedValueForEvent reports whether the host has not completed a value of this round, and has run an event that
+// may count as later.
+func (h *host) hasSkippedValueForEvent() bool {
+	w := h.world
+	isOnHost := func(run *releaseRun) bool { return run.host == h }
+	return slices.ContainsFunc(w.releases, func(value *release) bool {
+		isLaterEvent := func(r *release) bool {
+			return r.way != bySet && w.mayOvertake(r, value) && slices.ContainsFunc(r.runs, isOnHost)
+		}
+		return (value.way == bySet || value.way == byRollingSet) && !value.begunAt.Before(w.recoveredAt) &&
+			!value.hasRun(h, stateDone) && slices.ContainsFunc(w.releases, isLaterEvent)
 	})
 }
 

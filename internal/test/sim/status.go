@@ -239,5 +239,8 @@ func (w *world) isWarningJustified(at *host, warning warning) bool {
 	if len(about) == 0 {
 		about = []*host{at}
 	}
+	if strings.Contains(warning.What, "value release is not completed: a later event has replaced it") {
+		return !slices.ContainsFunc(about, func(h *host) bool { return !h.hasSkippedValueForEvent() })
+	}
 	return !slices.ContainsFunc(about, func(h *host) bool { return !h.isJustified(warning.Code, at) })
 }
