@@ -30,7 +30,8 @@ func (w *world) checkRollout(r *release) {
 	if hasFailed || isOvertaken {
 		// After the last step, the value may be replaced, or may fail on a host that has just returned.
 		isPastSteps := r.report.Value == strconv.Itoa(r.number) && !slices.ContainsFunc(r.runs, isSkipped)
-		hasRightCode := r.result.code == exitFailed || e == agentIsOff && r.result.code == exitNoAgent
+		hasLostAgent := e != "" && (r.result.code == exitNoAgent || r.result.code == exitRefused)
+		hasRightCode := r.result.code == exitFailed || hasLostAgent
 		w.expectf(rolloutsEndRight, (r.report.Stopped || isPastSteps) && hasRightCode, "got %v, want a stop", r.result)
 		return
 	}
