@@ -52,8 +52,17 @@ type eventOrder struct {
 // latestEvent describes the event with the highest Lamport time among the events of one name.
 type latestEvent struct {
 	ltime     uint64
-	issuedAt  time.Time // never after arrivedAt, because the client's clock may be ahead
-	arrivedAt time.Time
+	issuedAt  time.Time
+	arrivedAt time.Time // zero after a restart
+}
+
+// leadOver returns how long after e the latest event was fired. If only the latest event came from the future, its
+// client's clock is ahead, so its arrival counts. If e also comes from the future, the local clock is behind.
+func (l latestEvent) leadOver(e *rpcauth.Event, now time.Time) time.Duration {
+	if !l.arrivedAt.IsZero() && l.arrivedAt.Before(l.issuedAt) && e.Issued.Sub(now) <= concurrencyWindow {
+		return l.arrivedAt.Sub(e.Issued)
+	}
+	return l.issuedAt.Sub(e.Issued)
 }
 
 // addEvent records a new event, and reports whether it is late.
@@ -63,15 +72,11 @@ func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
 	latest := o.latestByName[e.Name]
 	// A stored Lamport time in the future stems from a wrong clock. Replace it, or all new events would be late.
 	if e.LTime >= latest.ltime || latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
-		latest = latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
-		if now.Before(e.Issued) {
-			latest.issuedAt = now
-		}
-		o.storeLatestLocked(e.Name, latest)
+		o.storeLatestLocked(e.Name, latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now})
 		return false
 	}
 	// Clients reserve Lamport times in advance, so a lower time alone does not prove an earlier event.
-	lead := latest.issuedAt.Sub(e.Issued)
+	lead := latest.leadOver(e, now)
 	isSimultaneous := lead < concurrencyWindow && now.Sub(latest.arrivedAt) < concurrencyWindow
 	if lead <= 0 || isSimultaneous && !e.Coalesce {
 		return false

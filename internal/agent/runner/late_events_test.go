@@ -51,6 +51,7 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 		"simultaneous but delayed":    {now, deployAt(2, now.Add(-time.Millisecond), false), time.Minute, true},
 		"only its Lamport time":       {now, reservedTime, time.Second, false},
 		"after a clock that is ahead": {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), 0, false},
+		"on a host with a slow clock": {now.Add(time.Minute), deployAt(2, now.Add(time.Minute/2), true), 0, true},
 		"after all clocks were ahead": {now, deployAt(2, now.Add(-time.Hour), true), -time.Hour, false},
 	} {
 		var order eventOrder
