@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -50,6 +51,10 @@ func (r *rollout) takeStep(ctx context.Context, nodes []string) error {
 		case waitErr := <-ended:
 			open, err = open-1, cmp.Or(err, waitErr)
 		}
+	}
+	// A known failure decides the result, because the caller must roll back and not try again.
+	if stop := stoppedAtError(r.listHosts(verdict.Failed)); stop != nil && err != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w, and other results are unknown: %v", stop, err)
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func (w *world) checkRollout(r *release) {
 		// After the last step, the value may be replaced, or may fail on a host that has just returned.
 		isPastSteps := r.report.Value == strconv.Itoa(r.number) && !slices.ContainsFunc(r.runs, isSkipped)
 		hasLostAgent := e != "" && (r.result.code == exitNoAgent || r.result.code == exitRefused)
-		hasRightCode := r.result.code == exitFailed || hasLostAgent
+		hasRightCode := r.result.code == exitFailed || isPastSteps && hasLostAgent
 		w.expectf(rolloutsEndRight, (r.report.Stopped || isPastSteps) && hasRightCode, "got %v, want a stop", r.result)
 		return
 	}

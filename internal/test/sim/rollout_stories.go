@@ -209,3 +209,18 @@ func (s *step) cutPowerInStep() {
 	s.users.Wait()
 	s.wantRuns(r, 1, 1, 0)
 }
+
+// loseAgentAfterFailedStep kills the agent of a rollout after one host of a step has failed. Another host is cut off.
+func (s *step) loseAgentAfterFailedStep() {
+	s.foundWithRelease()
+	r := s.newRelease(byRollingSet, len(s.members))
+	r.failingHost, r.duration = s.members[1], 2*time.Second
+	s.users.Go(func() { s.deployRelease(s.ci, s.members[0], r) })
+	time.Sleep(r.duration / 2)
+	s.cutOffDuring(s.members[2], func() {
+		time.Sleep(r.duration)
+		s.members[0].killAgent()
+		s.users.Wait()
+	})
+	s.wantExit(r, exitFailed)
+}
