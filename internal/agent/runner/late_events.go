@@ -44,25 +44,37 @@ var errLate = errors.New("a later event of this name has replaced it")
 // eventOrder finds late events. The file of outcomes restores it after a restart. The zero value is ready to use.
 type eventOrder struct {
 	mu           sync.Mutex
-	latestByName map[string]latestEvent
+	latestByName map[string]latestEvents
 	lateIDs      []outcome.ID             // recent late events, oldest first
 	lateRuns     map[string]storedOutcome // by name, if the last event that ran under this name was late
 }
 
-// latestEvent describes the event with the highest Lamport time among the events of one name.
-type latestEvent struct {
+// latestEvents holds the events of one name with the highest Lamport time and with the latest time of issue. They
+// differ if a client's clock is behind.
+type latestEvents struct{ byLTime, byClock arrival }
+
+// arrival describes an event that has arrived.
+type arrival struct {
 	ltime     uint64
 	issuedAt  time.Time
 	arrivedAt time.Time // zero after a restart
 }
 
-// leadOver returns how long after e the latest event was fired. If only the latest event came from the future, its
-// client's clock is ahead, so its arrival counts. If e also comes from the future, the local clock is behind.
-func (l latestEvent) leadOver(e *rpcauth.Event, now time.Time) time.Duration {
-	if !l.arrivedAt.IsZero() && l.arrivedAt.Before(l.issuedAt) && e.Issued.Sub(now) <= concurrencyWindow {
-		return l.arrivedAt.Sub(e.Issued)
+// isAfter reports whether a makes e late. Clients reserve Lamport times in advance, so a lower time alone does not
+// prove an earlier event.
+func (a arrival) isAfter(e *rpcauth.Event, now time.Time) bool {
+	lead := a.leadOver(e, now)
+	isSimultaneous := lead < concurrencyWindow && now.Sub(a.arrivedAt) < concurrencyWindow
+	return a.ltime > e.LTime && lead > 0 && (e.Coalesce || !isSimultaneous)
+}
+
+// leadOver returns how long after e the event of a was fired. If only that event came from the future, its client's
+// clock is ahead, so its arrival counts. If e also comes from the future, the local clock is behind.
+func (a arrival) leadOver(e *rpcauth.Event, now time.Time) time.Duration {
+	if !a.arrivedAt.IsZero() && a.arrivedAt.Before(a.issuedAt) && e.Issued.Sub(now) <= concurrencyWindow {
+		return a.arrivedAt.Sub(e.Issued)
 	}
-	return l.issuedAt.Sub(e.Issued)
+	return a.issuedAt.Sub(e.Issued)
 }
 
 // addEvent records a new event, and reports whether it is late.
@@ -71,29 +83,33 @@ func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
 	defer o.mu.Unlock()
 	latest := o.latestByName[e.Name]
 	// A stored Lamport time in the future stems from a wrong clock. Replace it, or all new events would be late.
-	if e.LTime >= latest.ltime || latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
-		o.storeLatestLocked(e.Name, latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now})
-		return false
+	if latest.byLTime.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
+		latest = latestEvents{}
 	}
-	// Clients reserve Lamport times in advance, so a lower time alone does not prove an earlier event.
-	lead := latest.leadOver(e, now)
-	isSimultaneous := lead < concurrencyWindow && now.Sub(latest.arrivedAt) < concurrencyWindow
-	if lead <= 0 || isSimultaneous && !e.Coalesce {
-		return false
+	if latest.byLTime.isAfter(e, now) || latest.byClock.isAfter(e, now) {
+		o.markLateLocked(e.ID)
+		return true
 	}
-	o.markLateLocked(e.ID)
-	return true
+	arrived := arrival{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
+	if e.LTime >= latest.byLTime.ltime {
+		latest.byLTime = arrived
+	}
+	if latest.byClock.leadOver(e, now) <= 0 {
+		latest.byClock = arrived
+	}
+	o.storeLatestLocked(e.Name, latest)
+	return false
 }
 
-// storeLatestLocked stores the latest event of a name. If there are too many names, it removes the oldest name.
-func (o *eventOrder) storeLatestLocked(name string, e latestEvent) {
+// storeLatestLocked stores the latest events of a name. If there are too many names, it removes the oldest name.
+func (o *eventOrder) storeLatestLocked(name string, e latestEvents) {
 	if o.latestByName == nil {
-		o.latestByName = make(map[string]latestEvent)
+		o.latestByName = make(map[string]latestEvents)
 	}
 	if o.latestByName[name] = e; len(o.latestByName) > maxOrderEntries {
 		oldest := name
 		for other, latest := range o.latestByName {
-			if latest.ltime < o.latestByName[oldest].ltime {
+			if latest.byLTime.ltime < o.latestByName[oldest].byLTime.ltime {
 				oldest = other
 			}
 		}
@@ -146,8 +162,10 @@ func (o *eventOrder) restore(all []storedOutcome) {
 		if s.isLate {
 			o.markLateLocked(s.id)
 		}
-		if s.ltime > o.latestByName[s.name].ltime && (len(all) < maxStoredOutcomes || s.value.WaitingCount == 0) {
-			o.storeLatestLocked(s.name, latestEvent{ltime: s.ltime, issuedAt: time.UnixMilli(int64(s.ltime))})
+		isLatest := s.ltime > o.latestByName[s.name].byLTime.ltime
+		if isLatest && (len(all) < maxStoredOutcomes || s.value.WaitingCount == 0) {
+			restored := arrival{ltime: s.ltime, issuedAt: time.UnixMilli(int64(s.ltime))}
+			o.storeLatestLocked(s.name, latestEvents{restored, restored})
 		}
 	}
 }

@@ -62,6 +62,19 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 	}
 }
 
+func TestClientWithASlowClockHidesNoLateEvent(t *testing.T) {
+	now := time.Now()
+	first, slow := deployAt(1, now, false), deployAt(2, now.Add(-time.Minute), false)
+	slow.LTime = first.LTime + 1
+	var order eventOrder
+	if order.addEvent(first, now) || order.addEvent(slow, now) {
+		t.Error("got a late event among rising Lamport times, want none")
+	}
+	if !order.addEvent(deployAt(3, now.Add(-time.Minute/2), false), now) {
+		t.Error("an event from before the first event is not late")
+	}
+}
+
 func TestLateRunIsReportedAcrossRestartsUntilTheNextRun(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	runDeploy(t, storedProgress(path), deployAt(1, now, false))
