@@ -143,7 +143,7 @@ func (h *host) runRelease(ctx context.Context, begun *run, p kernel.Program) int
 		return -1
 	case <-time.After(r.duration):
 	}
-	if run.state = stateDone; r.failingHost == h {
+	if run.state, run.endedAt = stateDone, time.Now(); r.failingHost == h {
 		run.state = stateFailed
 		return failureCode
 	}

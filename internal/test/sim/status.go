@@ -173,7 +173,7 @@ func (h *host) mayWarnOfFailure() bool {
 			if r.program != program {
 				continue
 			}
-			if r.state != stateDone {
+			if r.state != stateDone || h.mayHaveLostResult(r) {
 				return true
 			}
 			if !h.hadTrouble(down|fullDisk, r.startedAt) {
@@ -182,6 +182,13 @@ func (h *host) mayWarnOfFailure() bool {
 		}
 	}
 	return false
+}
+
+// mayHaveLostResult reports whether the agent ended before it could sync the result of a run and the result's folder.
+func (h *host) mayHaveLostResult(r *run) bool {
+	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
+		return p.isOn(h.machine) && p.isTroubleSince(down, r.endedAt) && p.from.Sub(r.endedAt) < 2*maxSyncTime
+	})
 }
 
 // mustWarnOf reports whether the agent must have the failure of a run. A stop may hide the result of a run from the
