@@ -181,10 +181,10 @@ func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
 
 // mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
 // coalescing. An event that coalescing has replaced counts as late. An event that is delivered again after a restart
-// gets the same result as before.
+// is skipped if it already counts as not run, for any reason.
 func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bool {
-	if p.outcomes.Lookup(e.ID) != (outcome.Outcome{}) {
-		return e.Coalesce && p.order.isLate(e.ID)
+	if o := p.outcomes.Lookup(e.ID); o != (outcome.Outcome{}) {
+		return o.DroppedCount > 0 && o.WaitingCount+o.Runs == 0
 	}
 	if isReplaced && e.Coalesce {
 		p.order.markLate(e.ID)
@@ -193,10 +193,12 @@ func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bo
 	return p.order.addEvent(e, now) && e.Coalesce
 }
 
-// skipLateEvent records that no handler runs for a late event.
-func (r *Runner) skipLateEvent(e handler.Event) {
-	r.logger.Info("event skipped", "event", e.Name, "event_id", e.EventID, "error", errLate)
-	r.progress.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
+// skipEvent records that no handler runs for an event. An event that was dropped before keeps its outcome.
+func (r *Runner) skipEvent(id outcome.ID, e handler.Event) {
+	if r.progress.outcomes.Lookup(id).DroppedCount == 0 {
+		r.logger.Info("event skipped", "event", e.Name, "event_id", e.EventID, "error", errLate)
+		r.progress.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
+	}
 	r.progress.noteHandlersBegun(e.Number)
 }
 

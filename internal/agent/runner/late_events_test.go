@@ -165,3 +165,12 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 		t.Error("the event is skipped, want a run")
 	}
 }
+
+// The command has advised to fire the event again, so a later run would repeat the work.
+func TestDroppedEventIsSkippedIfItIsDeliveredAgain(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
+	storedProgress(path).changeOutcome(eventNumber(1), func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
+	if p, _ := restartProgress(t, path); !p.mustSkip(deployAt(1, now, false), false, now) {
+		t.Error("after a restart the dropped event runs, want a skip")
+	}
+}
