@@ -173,6 +173,11 @@ func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 			"until this keeper has checked them. If it has an older version, run this again later", term.SafeText(name),
 			term.SafeText(strings.Join(view.SilentKeepers, ", "))))
 	}
+	isEviction := func(r revocationView) bool { return r.Verb == "evict" }
+	if len(view.SilentKeepers) > 0 && view.isKindUnknown && slices.ContainsFunc(view.Revocations, isEviction) {
+		e.warn("if {} has enrolled within the last 2 minutes, a difference of the keepers' clocks may keep it valid: "+
+			"run this again in 2 minutes", term.SafeText(name))
+	}
 }
 
 // warnOfEvictedKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.

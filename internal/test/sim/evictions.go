@@ -5,6 +5,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -132,6 +133,11 @@ func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	e.output += r.stdout + r.stderr
 	if !r.decodeJSON(&report) || r.code != 0 && r.code != exitSilent {
 		return false
+	}
+	isUncertain := strings.Contains(r.stderr, "run this again in 2 minutes") &&
+		s.hadKeeperTrouble(skewedClock, r.begunAt.Add(-2*maxSkew))
+	if s.countCase(identityIsNew.onlyIf(isUncertain), "evictions succeed", !isUncertain); isUncertain {
+		return false // the recovery repeats the command
 	}
 	for _, name := range report.Confirmed {
 		if h := s.findHost(name); h != nil && e.confirmedAt[h].IsZero() {

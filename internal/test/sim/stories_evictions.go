@@ -39,6 +39,28 @@ func (s *step) evictWithSkewedKeeper() {
 	s.tryEvictedClient(c, s.members[2])
 }
 
+// evictWithoutSkewedIssuer is like evictWithSkewedKeeper, but the issuer is off, and has told nobody of the client.
+// The command must ask for a repetition, and that repetition must lock the client out.
+func (s *step) evictWithoutSkewedIssuer() {
+	s.foundCluster(plainTraits(3, 2))
+	issuer, keeper := s.members[0], s.members[1]
+	issuer.beginTrouble(skewedClock)
+	issuer.ClockOffset = maxSkew
+	keeper.killAgent()
+	c := s.enrollClient("guest", "event:*")
+	issuer.killAgent()
+	keeper.startAgent()
+	time.Sleep(time.Second)
+	e := s.beginClientEviction(c)
+	for range 2 {
+		s.evictIdentity(e, keeper)
+		time.Sleep(2*time.Minute + time.Second)
+		s.tryEvictedClient(c, keeper)
+	}
+	r := s.fireEvent(c, keeper, s.newEvent("work", filter{}), waitNone)
+	s.expectf("evicted clients are refused", r.code == exitRefused, "got %v, want a refusal", r)
+}
+
 // cutPowerAfterEviction checks that a host which has confirmed an eviction enforces it without any other host.
 func (s *step) cutPowerAfterEviction() {
 	s.foundCluster(plainTraits(3, 1))

@@ -102,6 +102,7 @@ func listStories() map[string]func(*step) {
 		"rotation-with-slow-clocks": (*step).rotateWithClocksBehind,
 		"restart-after-fast-clocks": (*step).restartAfterClocksWereAhead,
 		"keeper-after-fast-clocks":  (*step).promoteAfterClocksWereAhead,
+		"skewed-issuer-is-off":      (*step).evictWithoutSkewedIssuer,
 		"agent-dies-after-failure":  (*step).loseAgentAfterFailedStep,
 		"bans-in-slow-rotations":    (*step).banDuringSlowRotations,
 		"remove-with-fast-clocks":   (*step).removeEpochWithClocksAhead,
