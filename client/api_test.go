@@ -53,6 +53,8 @@ func _() {
 	var _ func(context.Context, *secgossipv1.JoinRequest) (*secgossipv1.JoinResponse, error) = (*client.Client)(nil).Join
 	var _ func(context.Context, *secgossipv1.LeaveRequest) (*secgossipv1.LeaveResponse, error) = (*client.Client)(nil).Leave
 	var _ func(ctx context.Context) error = (*client.Client)(nil).LeaveAndStop
+	var _ func(context.Context, *secgossipv1.ListAuditRecordsRequest) (*secgossipv1.ListAuditRecordsResponse, error) = (*client.Client)(nil).ListAuditRecords
+	var _ func(context.Context, *secgossipv1.ListEnrollmentsRequest) (*secgossipv1.ListEnrollmentsResponse, error) = (*client.Client)(nil).ListEnrollments
 	var _ func(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) = (*client.Client)(nil).ListHandlers
 	var _ func(context.Context, *secgossipv1.ListInvitationsRequest) (*secgossipv1.ListInvitationsResponse, error) = (*client.Client)(nil).ListInvitations
 	var _ func(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error) = (*client.Client)(nil).ListKeys
@@ -79,6 +81,7 @@ func _() {
 	var _ func(context.Context, *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).SetValue
 	var _ func(context.Context, *secgossipv1.StreamEventsRequest) (secgossipv1connect.AgentServiceStreamEventsClientStream, error) = (*client.Client)(nil).StreamEvents
 	var _ func(context.Context, *secgossipv1.StreamLogsRequest) (secgossipv1connect.AgentServiceStreamLogsClientStream, error) = (*client.Client)(nil).StreamLogs
+	var _ func(context.Context, *secgossipv1.SyncAuditLogRequest) (*secgossipv1.SyncAuditLogResponse, error) = (*client.Client)(nil).SyncAuditLog
 	var _ func(context.Context, *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) = (*client.Client)(nil).TakeTrustList
 	var _ func(ctx context.Context, name string) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).Unset
 	var _ func(context.Context, *secgossipv1.UpdateTagsRequest) (*secgossipv1.UpdateTagsResponse, error) = (*client.Client)(nil).UpdateTags

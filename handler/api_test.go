@@ -40,6 +40,7 @@ func _() {
 	var _ handler.Config = handler.Config{OnDispatch: *new(func(e handler.Event, handlers int))}
 	var _ handler.Config = handler.Config{OnDrop: *new(func(e handler.Event, why error))}
 	var _ handler.Config = handler.Config{OnCutShort: *new(func(handler.Event))}
+	var _ handler.Config = handler.Config{OnRefusal: *new(func(e handler.Event, why error))}
 	var _ handler.Config = handler.Config{OnBegun: *new(func(handler.Event))}
 	var _ handler.Config = handler.Config{OnAnswer: *new(func(handler.Answer))}
 	var _ handler.Config = handler.Config{OnDelay: *new(func(queryID string, busy bool))}
@@ -76,6 +77,8 @@ func _() {
 	var _ handler.Event = handler.Event{Issuer: *new([16]byte)}
 	var _ handler.Event = handler.Event{ClientKey: *new([32]byte)}
 	var _ handler.Event = handler.Event{TokenBegin: *new(time.Time)}
+	var _ handler.Event = handler.Event{Request: *new(*handler.Event)}
+	var _ handler.Event = handler.Event{IsRequestAwaited: *new(bool)}
 	var _ handler.Event = handler.Event{Expires: *new(time.Time)}
 	var _ handler.Event = handler.Event{Deadline: *new(time.Time)}
 	var _ handler.Event = handler.Event{Members: *new([]handler.Member)}
@@ -191,6 +194,7 @@ func _() {
 	var _ handler.Settings = handler.Settings{Idempotent: *new(bool)}
 	var _ handler.Settings = handler.Settings{Cancel: *new(bool)}
 	var _ handler.Settings = handler.Settings{ShowOutput: *new(bool)}
+	var _ handler.Settings = handler.Settings{Signers: *new(string)}
 	var _ handler.Settings = handler.Settings{Sandbox: *new(handler.Sandbox)}
 	var _ func() error = (*handler.Settings)(nil).Check
 	var _ func() = handler.ShimMain
@@ -213,6 +217,7 @@ func _() {
 	var _ handler.Stats = handler.Stats{LastDropped: *new(time.Time)}
 	var _ handler.Stats = handler.Stats{Degraded: *new(string)}
 	var _ handler.Stats = handler.Stats{Problem: *new(error)}
+	var _ handler.Stats = handler.Stats{Warnings: *new([]error)}
 	var _ handler.Stats = handler.Stats{Failing: *new([]handler.Failure)}
 	var _ handler.Stats = handler.Stats{WaitsFor: *new([]int)}
 	var _ handler.Stats = handler.Stats{Layers: *new([]handler.Layer)}
@@ -231,6 +236,7 @@ func _() {
 	var _ handler.ValueProgress = handler.ValueProgress{Text: *new([]byte)}
 	var _ handler.ValueProgress = handler.ValueProgress{Failure: *new(string)}
 	var _ handler.ValueProgress = handler.ValueProgress{NextRun: *new(time.Time)}
+	var _ handler.ValueProgress = handler.ValueProgress{Refusal: *new(string)}
 	var _ handler.ValueProgress = handler.ValueProgress{OtherRun: *new(string)}
 	var _ handler.ValueProgress = handler.ValueProgress{LaterText: *new([]byte)}
 	var _ handler.ValueProgress = handler.ValueProgress{LastFailure: *new(string)}

@@ -54,6 +54,7 @@ func _() {
 	var _ error = keyring.ErrTooLarge
 	var _ error = keyring.ErrUnknownEpoch
 	var _ error = keyring.ErrWrongKey
+	var _ func(signer crypto.Signer) (*keyring.SigningKey, error) = keyring.ExternalSigningKey
 	var _ func(state fmt.State, _ rune) = (*keyring.File)(nil).Format
 	var _ func() bool = (*keyring.File)(nil).InMemory
 	var _ func() *keyring.Keyring = (*keyring.File)(nil).Keyring

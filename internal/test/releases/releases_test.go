@@ -21,9 +21,10 @@ var (
 	third  = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
 	fourth = release{&lab.Binary{Commit: "c02a0b30"}, "1.9"}
 	fifth  = release{&lab.Binary{Commit: "9267052f"}, "1.10"}
+	sixth  = release{&lab.Binary{Commit: "62359a56"}, "1.11"}
 
 	// releases lists all releases, oldest first.
-	releases = []release{first, second, third, fourth, fifth}
+	releases = []release{first, second, third, fourth, fifth, sixth}
 	// releasesWithValues lists the releases that have values and trust lists, and earlyReleases lists the others.
 	earlyReleases, releasesWithValues = releases[:3], releases[3:]
 	// releasesWithHistory lists the releases that have a history of runs, lists of agents and temporary hosts.
