@@ -39,8 +39,8 @@ func (s *step) evictWithSkewedKeeper() {
 	s.tryEvictedClient(c, s.members[2])
 }
 
-// evictWithoutSkewedIssuer is like evictWithSkewedKeeper, but the issuer is off, and has told nobody of the client.
-// The command must ask for a repetition, and that repetition must lock the client out.
+// evictWithoutSkewedIssuer evicts a new client while its issuer is off. The issuer's clock runs ahead. The other keeper
+// lacks the enrollment. The command must ask for a second eviction. That eviction must lock the client out.
 func (s *step) evictWithoutSkewedIssuer() {
 	s.foundCluster(plainTraits(3, 2))
 	issuer, keeper := s.members[0], s.members[1]
