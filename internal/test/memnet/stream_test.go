@@ -465,3 +465,15 @@ func TestCloseEndsABlockedRead(t *testing.T) {
 		wantError(t, "Read", <-done, net.ErrClosed)
 	})
 }
+
+func TestStreamLossDelaysBytesAndLosesNone(t *testing.T) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
+		n.SetDelay(time.Second, time.Second)
+		n.SetStreamLossRate(1)
+		begin := time.Now()
+		io.WriteString(a, "x")
+		if got, err := b.Read(make([]byte, 1)); got != 1 || time.Since(begin) < time.Minute {
+			t.Errorf("read %d bytes after %v (%v), want one byte after a minute", got, time.Since(begin), err)
+		}
+	})
+}
