@@ -3,13 +3,17 @@ package runner
 import (
 	"crypto/ed25519"
 	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Threat K22: the runner checks the client of a queued event again. Only a revocation counts, and not the expiry.
@@ -54,5 +58,34 @@ func TestRunOfAnEarlierReleaseOutlivesTheEvictionOfAFormerClient(t *testing.T) {
 		if err := j.checkClient(stored); !errors.Is(err, want) {
 			t.Errorf("an eviction %v before the event: got %v, want %v", age, err, want)
 		}
+	}
+}
+
+func TestIssuerThatArrivesWhileTheClockIsBehindIsKept(t *testing.T) {
+	issuedAt := time.Now().Add(time.Hour)
+	_, rootKey, _ := ed25519.GenerateKey(nil)
+	issuerKey, _, _ := ed25519.GenerateKey(nil)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	rootCert, err := pki.NewRoot("demo", rootKey, issuedAt)
+	check(err)
+	trust, err := pki.ParseBundle(pki.EncodeCertificates([][]byte{rootCert}))
+	check(err)
+	root, err := pki.NewRootAuthority(rootKey, trust)
+	check(err)
+	issuer, err := root.Issuer("keeper", issuerKey, issuedAt)
+	check(err)
+	r := &Runner{
+		publicIdentity: &homedir.PublicIdentity{Trust: trust},
+		revocations:    secgossip.NewRevocationList(trust, slog.New(slog.DiscardHandler)),
+	}
+	check(r.addIssuer(&link.Issuer{Certificate: issuer}))
+	_, isValidNow := trust.SignerKey(cose.KeyIDOf(issuerKey), time.Now())
+	if _, isValidLater := trust.SignerKey(cose.KeyIDOf(issuerKey), issuedAt); isValidNow || !isValidLater {
+		t.Errorf("valid now: %t, after the correction: %t; want only the second", isValidNow, isValidLater)
 	}
 }
