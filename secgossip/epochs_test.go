@@ -234,7 +234,6 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 			"a member's, in a keeper's name":  {sign(b, asKeeper), a.identity.Credential},
 			"a member's, keeper by name only": {sign(b, asKeeper), b.identity.Credential},
 			"altered":                         {altered, a.identity.Credential},
-			"from the future":                 {sign(a, future), a.identity.Credential},
 			"another cluster's keeper":        {sign(foreign, asKeeper), foreign.identity.Credential},
 			"no statement":                    {[]byte("rotate"), a.identity.Credential},
 			"no credential":                   {sign(a, asKeeper), []byte("a")},
@@ -246,6 +245,10 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 					t.Errorf("%s: %s holds %q and waits for %d", name, h.name, got, len(h.node.ledger.Learn(nil)))
 				}
 			}
+		}
+		// This case is the last, because a keeper outbids an authentic statement.
+		if wanted := d.node.ledger.Learn([][]byte{sign(a, future), a.identity.Credential}); len(wanted) > 0 {
+			t.Errorf("d waits for %v after a statement from the future, want nothing", wanted)
 		}
 	})
 }

@@ -75,6 +75,23 @@ func (f *farCluster) timeWholeRotation() time.Duration {
 	return time.Since(begin)
 }
 
+// timeLossyRotations returns the median time of rotations with this loss, and the number of incomplete rotations.
+func (f *farCluster) timeLossyRotations(loss float64, count int) (median time.Duration, incomplete int) {
+	f.net.SetLossRate(loss)
+	f.net.SetStreamLossRate(loss)
+	var times []time.Duration
+	for range count {
+		begin := time.Now()
+		if result := f.rotate(f.all[0]); !result.Removed || len(result.Missing) > 0 {
+			incomplete++
+		}
+		times = append(times, time.Since(begin))
+		time.Sleep(3 * time.Second)
+	}
+	slices.Sort(times)
+	return times[count/2], incomplete
+}
+
 // confirmTrustList returns the members that do not confirm the trust lists of the first host.
 func (f *farCluster) confirmTrustList(patience time.Duration) (missing []string) {
 	first := f.all[0].node
@@ -167,6 +184,14 @@ func TestFarFigures(t *testing.T) {
 		f.storeOldRevocations(1000)
 		_, bytes := f.measureJoin()
 		fmt.Fprintf(out, "| a join with 1,000 old revocations | 6 | %.2f MB |\n", bytes/1e6)
+	})
+	inBubble(t, func(t *testing.T, c *cluster) {
+		f := startFarCluster(c, 6)
+		for _, percent := range []float64{5, 20} {
+			median, incomplete := f.timeLossyRotations(percent/100, 101)
+			fmt.Fprintf(out, "| `keys rotate`, %v %% loss, %d incomplete | 6 | %.2f s |\n",
+				percent, incomplete, median.Seconds())
+		}
 	})
 	for _, size := range []int{6, 100, 250} {
 		if size > *maxFigureNodes {

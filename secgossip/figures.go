@@ -14,7 +14,7 @@ type Figures struct {
 	Sealed      uint64 // datagrams encrypted with the epoch in use; see EpochStatus
 	Rotations   uint64 // number of epoch changes since the node started
 	Keepers     int    // number of live keepers
-	Behind      int    // live members that are not known to use the current epoch
+	Behind      int    // live members that have used another epoch since the switch
 	ClockOffset time.Duration
 	Unwritten   int               // number of state files whose last write failed
 	Overdue     int               // number of members whose certificate renewal is overdue
@@ -48,7 +48,7 @@ func (n *Node) Figures() Figures {
 		if m.Keeper {
 			f.Keepers++
 		}
-		if m.Epoch != primary.Number {
+		if m.Epoch != primary.Number && !n.rotator.IsEpochOutdated(m) {
 			f.Behind++
 		}
 	}

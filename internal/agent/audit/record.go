@@ -50,6 +50,7 @@ func DescribeEpochReason(reason string) string {
 		"operator":   "at a client's request",
 		"by hand":    "in single steps, at a client's request",
 		"resumed":    "to finish a rotation",
+		"outbid":     "to bring all hosts to one key",
 		"new root":   "for a new root key",
 	}[reason], reason)
 }

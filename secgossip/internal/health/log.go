@@ -28,7 +28,7 @@ func (m *Monitor) isLogged(p problem.Problem) bool {
 		return hasLasted && isAlive && m.config.Clock.View().HasMajority()
 	case problem.NoKeeper.Code: // only while a rotation is due
 		return m.config.Epochs.PrimaryEpoch() > 0 &&
-			m.config.Now().Sub(m.config.Epochs.CreatedAt()) >= m.config.RotateEvery
+			m.config.Now().Sub(m.config.Epochs.CreatedAt()) >= m.config.Epochs.Interval()
 	}
 	return !isDerived(p)
 }
