@@ -38,7 +38,7 @@ var randomChecks = []string{
 	"evicted clients are refused", "evicted clients start nothing", "evicted hosts get no events",
 	"honest clients stay accepted", "honest hosts stay members", "one epoch is in use", "old epochs are removed",
 	"trust lists end all clients", "the root key is replaced", "thieves are evicted or named", "honest guests stay",
-	"protected runs are signed", "refused runs are reported", "listed clients run", "reloads succeed",
+	"protected runs are signed", "refused runs are reported", "listed clients run", "reloads succeed", rotationsAreTrue,
 
 	"agents keep running", "agents stop", "files survive crashes",
 }

@@ -9,23 +9,12 @@ import (
 	"time"
 )
 
-func (s *step) rotateKeys() {
-	s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate")
-}
-
-// killInRotation kills the rotating keeper, another member or all members at a random point of a rotation.
-func (s *step) killInRotation() {
-	keeper := pick(s, s.keepers()...)
-	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate") })
-	time.Sleep(s.upTo(10*s.traits.roundTrip + 100*time.Millisecond))
-	s.endAgents(pick(s, []*host{keeper}, []*host{keeper}, []*host{s.pickHost()}, s.members), pick(s, killing, powerCut))
-}
-
 // epoch is an entry in the output of `keys list`.
 type epoch struct {
 	Number      uint64
 	IsPrimary   bool `json:"primary"`
 	Fingerprint string
+	Created     time.Time
 }
 
 // listEpochs returns the epochs that an agent holds, and its primary epoch. It also works on an evicted host.
@@ -69,10 +58,7 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 		if h == hosts[0] {
 			want = primary
 		}
-		if w.hadKeeperTrouble(wrongClock, w.recoveredAt) { // a keeper resumes a rotation only after its date
-			held = slices.DeleteFunc(held, func(e epoch) bool { return e.Number > primary.Number })
-		}
-		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
+		if primary.Fingerprint != want.Fingerprint || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
 			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d",
 				h.name, held, hosts[0].name, want, w.lastEpoch)
 		}
@@ -90,13 +76,5 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 		}
 	}
 	w.lastEpoch = want.Number
-	return nil
-}
-
-// verifyRotation returns an error unless all members follow a rotation.
-func (s *step) verifyRotation() error {
-	if r := s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate"); r.code != 0 {
-		return fmt.Errorf("keys rotate ended with %v", r)
-	}
 	return nil
 }
