@@ -74,3 +74,33 @@ func TestRecordsBeginWithTheKnownNodesAfterAnUpgrade(t *testing.T) {
 		}
 	})
 }
+
+// A host joins after the theft of k. Then a boots once with a clock that is three days behind, for 20 s.
+func TestBootWithASlowClockKeepsTheTimesOfFirstContact(t *testing.T) {
+	for _, behind := range []time.Duration{0, 72 * time.Hour} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			a, k, d := c.startWithSecondKeeper()
+			clock, _ := a.skewClock()
+			for _, h := range []*host{a, k, d} {
+				h.stop()
+			}
+			time.Sleep(7 * 24 * time.Hour)
+			safeUntil := time.Now()
+			time.Sleep(time.Hour)
+			late := c.host("late").start().join(a.start())
+			c.settle()
+			late.stop()
+			a.stop()
+			clock.Store(int64(-behind))
+			a.start()
+			time.Sleep(20 * time.Second)
+			clock.Store(0)
+			time.Sleep(time.Minute)
+			c.recoverFrom(a, Theft{Name: "k", Since: safeUntil})
+			_, err := late.start().node.Join(t.Context(), []string{a.addr.String()})
+			if err == nil && slices.Contains(a.node.members.ExpectedNames(), "late") {
+				t.Errorf("%v behind: the trust list keeps a host from after the theft; a sees %s", behind, a.statuses())
+			}
+		})
+	}
+}

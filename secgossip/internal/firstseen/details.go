@@ -120,16 +120,13 @@ func (s *Store) saveDetails(records Records) {
 	}
 }
 
-// addDetails adds the content of detailsFile to records. It caps all times at now, like parseRecords.
-func (r *Records) addDetails(body []byte, now time.Time) error {
+// addDetails adds the content of detailsFile to records.
+func (r *Records) addDetails(body []byte) error {
 	var c detailsContent
 	if err := cose.Unmarshal(body, &c); err != nil {
 		return err
 	}
 	r.Values = c.Values
-	for i := range r.Values {
-		r.Values[i].Milli = min(r.Values[i].Milli, now.UnixMilli())
-	}
 	reasons := make(map[reasonKey]string)
 	for _, reason := range slices.Concat(c.Reasons...) {
 		reasons[reason.reasonKey] = reason.Text
