@@ -18,8 +18,7 @@ import (
 // A keeper revokes any name, because another keeper may have issued that name. After a typo, the intended
 // identity would stay valid. The functions in this file therefore warn of unknown names.
 
-const unknownNodeWarning = "no node {} has been a member here. " +
-	"If it enrolled and was never started, it is locked out now"
+const unknownNodeWarning = "no node {} has been a member here"
 
 // markUnknown records that the name is unknown. In the warning, {} stands for the name and each command.
 func (view *revokedView) markUnknown(warning, name string, commands ...any) {
@@ -67,7 +66,11 @@ func hasRootBan(ctx context.Context, s *session.Session, name string) bool {
 // warnOfName prints the warnings about an unknown name, and about a lifted ban of the root key.
 func (e *env) warnOfName(view revokedView, name string) {
 	if view.IsUnknown {
-		e.warn("check the name: {}", view.unknownWarning)
+		effect := "The name is revoked anyway"
+		if len(view.listUnchecked()) == 0 && len(view.check.GetSurvivors()) == 0 {
+			effect = "The name is locked out now"
+		}
+		e.warn("check the name: {}. {}", view.unknownWarning, effect)
 	}
 	switch view.SimilarName {
 	case "":

@@ -52,5 +52,8 @@ func (e *env) reportSkippedAgents(s *session.Session) {
 
 // describeAgentError returns the reason for a failed call, without the agent's address.
 func describeAgentError(err error) string {
+	if rpc.IsRefusedHandshake(err) {
+		return "it refuses this client, which may have been evicted"
+	}
 	return term.SafeText(rpc.ErrorText(session.RootCause(err)))
 }

@@ -98,11 +98,16 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 	}
 	for _, enrollment := range answer.GetEnrollments() {
 		enrolled, rows := enrolledView(enrollment), rowsByKey[enrollment.GetPrincipalKey()]
+		var shown []rpcauth.Grant
 		for _, i := range rows {
-			view.Identities[i].Inviter = enrolled.Inviter
+			view.Identities[i].Inviter, shown = enrolled.Inviter, append(shown, view.Identities[i].Grants...)
 		}
+		// The key may have a second token from another keeper.
+		hasMoreGrants := slices.ContainsFunc(enrolled.Grants, func(g rpcauth.Grant) bool {
+			return !slices.Contains(shown, g)
+		})
 		// The tokens on this host have their own rows, unless another keeper has renewed an evicted token.
-		if !slices.ContainsFunc(rows, func(i int) bool {
+		if hasMoreGrants || !slices.ContainsFunc(rows, func(i int) bool {
 			return !enrollment.GetClient() || view.Identities[i].Name == enrolled.Name &&
 				(view.Identities[i].Status != "evicted" || enrollment.GetRevoked())
 		}) {
@@ -118,6 +123,9 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 	})
 	if view.SilentKeepers = answer.GetSilent(); len(view.SilentKeepers) > 0 {
 		return "these keepers did not answer: " + term.SafeText(strings.Join(view.SilentKeepers, ", "))
+	}
+	if answer.GetIsPartial() {
+		return "the keepers' list has overflowed, and lacks the identities that expire first"
 	}
 	return ""
 }
@@ -170,6 +178,14 @@ func identitiesOf(
 			v.Role = string(pki.RoleKeeper)
 		}
 		add(v, m.GetCertificate())
+	}
+	for _, a := range members.GetOtherIssuers() {
+		v := identityView{Kind: a.GetClass(), Name: a.GetName(), Fingerprint: a.GetPrincipalKey(), Status: "no member"}
+		hasName := func(m *secgossipv1.Member) bool { return m.GetName() == v.Name }
+		if slices.ContainsFunc(members.GetMembers(), hasName) {
+			v.Status = "former"
+		}
+		add(v, a.GetCertificate())
 	}
 	for _, t := range tokens {
 		v := tokenView(t, now)

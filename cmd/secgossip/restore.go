@@ -108,6 +108,10 @@ func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.
 			fmt.Fprint(w, e.hint("Evictions and bans since then are not in the backup: it learns them from the first "+
 				"member that it meets. If no other host is left,\nrepeat them once its agent runs: {}, also for "+
 				"clients.\n", problem.Here("secgossip evict NAME")))
+			if home.HasIssuer() {
+				fmt.Fprint(w, e.hint("Clients that are newer than the backup stay valid. They are missing from {}, "+
+					"unless another keeper has recorded them.\n", problem.Here("secgossip pki list")))
+			}
 			fmt.Fprint(w, new(agentSetup).startText(home))
 		}
 	})

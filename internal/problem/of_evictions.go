@@ -5,10 +5,10 @@ var (
 	EvictionUnconfirmed = declare(Declaration{
 		Code: "eviction-unconfirmed", Severity: Warning, Kind: Security, Key: "unconfirmed eviction",
 		Text:  "keeper {1} has not confirmed the eviction of {2}, and may still issue identities for it",
-		Cause: "that keeper is off, cut off or too old",
-		Fix: Do("start or upgrade it. If it runs but cannot reach the cluster, close its ports, "+
-			"or treat it as stolen: {}",
-			Here("secgossip evict NAME --root-file FILE --since TIME")),
+		Cause: "that keeper is off, pruned, cut off or too old",
+		Fix: Do("start or upgrade it. If it is gone for good, run {}. "+
+			"If it runs but cannot reach the cluster, close its ports, or treat it as stolen: {}",
+			OnKeeper("secgossip evict NAME"), Here("secgossip evict NAME --root-file FILE --since TIME")),
 	})
 	LateGuests = declare(Declaration{
 		Code: "late-enrollment", Severity: Warning, Kind: Security,

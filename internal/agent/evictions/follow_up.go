@@ -51,7 +51,7 @@ func (t *Tracker) advanceCase(ctx context.Context, c *openCase, all enrollments.
 	keepers, confirmed := withoutNames(c.Keepers, answered), c.Confirmed
 	if stolen = t.filterUsable(stolen.Merge()); len(stolen) > 0 {
 		var revoked secgossip.Revoked
-		revoked, err = t.config.Node.RevokeAll(ctx, BuildRequests(stolen, t.filterUsable(all), c.Reason))
+		revoked, err = t.config.Node.RevokeAll(ctx, BuildRequests(stolen, t.filterUsable(all), c.Reason, time.Now()))
 		// Any keeper may have served these identities, so the case begins again.
 		keepers, confirmed = t.listOtherKeepers(), revoked.Confirmed
 	}
@@ -77,7 +77,7 @@ func (t *Tracker) dropClosedCases() []*openCase {
 		}
 	}
 	t.cases = slices.DeleteFunc(t.cases, func(c *openCase) bool {
-		isDone := len(t.filterUsable(c.Keepers)) == 0 && time.Now().After(c.NamedUntil)
+		isDone := len(t.listAwaited(c)) == 0 && time.Now().After(c.NamedUntil)
 		return !c.isPending && (isDone || !isRevoked[string(c.Name)])
 	})
 	if len(t.cases) < count || t.isUnsaved {
@@ -86,8 +86,6 @@ func (t *Tracker) dropClosedCases() []*openCase {
 	return slices.DeleteFunc(slices.Clone(t.cases), func(c *openCase) bool { return c.isPending })
 }
 
-func withoutNames(all enrollments.List, names []string) enrollments.List {
-	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool {
-		return slices.Contains(names, string(one.Name))
-	})
+func withoutNames(all []keeper, names []string) []keeper {
+	return slices.DeleteFunc(slices.Clone(all), func(k keeper) bool { return slices.Contains(names, k.Name) })
 }

@@ -56,7 +56,7 @@ func (p *process) serveHostSocket() {
 		return
 	}
 	server := rpc.NewServer(rpc.NewHostSocketHandler(&p.dispatcher, func(r *http.Request) {
-		p.logCallDecision(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
+		p.logCallDecision(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr}, "")
 	}))
 	p.hostPort.serve(p, server, "host socket stopped")
 }

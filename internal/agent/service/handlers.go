@@ -23,6 +23,7 @@ type Runner interface {
 	Invite(ctx context.Context, invitation []byte) error
 	Invitations() []link.Invitation
 	InvitationUses(ctx context.Context, id string) (link.InvitationUses, error)
+	TokenBegin(ctx context.Context, name string) (int64, error)
 }
 
 // ListHandlers lists the handlers and their status.

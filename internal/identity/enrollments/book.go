@@ -70,7 +70,10 @@ func (b *Book) All() List {
 func (b *Book) Add(now time.Time, more ...Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	next := b.list.Merge(more...).WithoutExpired(now)
+	b.replaceLocked(b.list.Merge(more...).WithoutExpired(now))
+}
+
+func (b *Book) replaceLocked(next List) {
 	b.isDirty = b.isDirty || !slices.EqualFunc(next, b.list, isSame)
 	b.list = next
 }

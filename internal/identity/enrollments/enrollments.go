@@ -9,15 +9,11 @@ package enrollments
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -83,19 +79,20 @@ func isSame(a, b Enrollment) bool {
 }
 
 // mergeWith combines two entries for the same identity. The result does not depend on the order, so all
-// keepers converge. If the same key is invited again, the first inviter stays.
+// keepers converge. If the same key is invited again, the first inviter stays, and the grants add up.
 func (e Enrollment) mergeWith(other Enrollment) Enrollment {
-	first, latest := e, e
+	merged := e
 	if cmp.Or(compareInviterKnown(other, e), cmp.Compare(other.FirstBegin, e.FirstBegin),
 		cmp.Compare(other.Inviter, e.Inviter), bytes.Compare(other.InviterKey, e.InviterKey)) < 0 {
-		first = other
+		merged = other
 	}
-	if cmp.Or(cmp.Compare(other.Begin, e.Begin), slices.Compare(other.Grants, e.Grants)) > 0 {
-		latest = other
+	merged.Begin, merged.End = max(e.Begin, other.Begin), max(e.End, other.End)
+	merged.ByCommand = e.ByCommand || other.ByCommand
+	merged.Grants = slices.Compact(slices.Sorted(slices.Values(slices.Concat(e.Grants, other.Grants))))
+	if len(merged.Grants) > rpcauth.MaxGrants { // keepers reject a longer list, and a shorter list would hide rights
+		merged.Grants = []rpcauth.Grant{rpcauth.Grant(rpcauth.Admin)}
 	}
-	latest.Inviter, latest.InviterKey, latest.FirstBegin = first.Inviter, first.InviterKey, first.FirstBegin
-	latest.End, latest.ByCommand = max(e.End, other.End), e.ByCommand || other.ByCommand
-	return latest
+	return merged
 }
 
 // compareInviterKnown sorts an entry with a known inviter before an entry without.
@@ -124,12 +121,17 @@ func (l List) Merge(more ...Enrollment) List {
 	return merged
 }
 
-// WithoutExpired returns the list without the identities that have ended. It keeps the direct and indirect
-// inviters of valid identities, so that InvitedBy can still follow the chain.
+// WithoutExpired returns the list without the identities that have ended, except for the inviters of other identities.
 func (l List) WithoutExpired(now time.Time) List {
+	return l.withoutUnneeded(func(e Enrollment) bool { return e.HasEnded(now) })
+}
+
+// withoutUnneeded returns the list without the invalid identities. It keeps the direct and indirect inviters of valid
+// identities, so that InvitedBy can still follow the chain.
+func (l List) withoutUnneeded(isInvalid func(Enrollment) bool) List {
 	needed := make(map[string]bool)
 	for _, enrollment := range l {
-		if !enrollment.HasEnded(now) {
+		if !isInvalid(enrollment) {
 			needed[string(enrollment.InviterKey)] = true
 		}
 	}
@@ -142,7 +144,7 @@ func (l List) WithoutExpired(now time.Time) List {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool {
-		return enrollment.HasEnded(now) && !needed[string(enrollment.Key[:])]
+		return isInvalid(enrollment) && !needed[string(enrollment.Key[:])]
 	})
 }
 
@@ -153,14 +155,29 @@ func (l List) FindByName(kind pki.Kind, name pki.Name) List {
 	})
 }
 
-// Holder returns the client that has this name and is still usable (see IsUsable), or nil.
+// Holder returns the client that reserves this name, or nil.
 func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment {
 	for _, enrollment := range l.FindByName(pki.KindClient, name) {
-		if enrollment.IsUsable(trust, now) {
+		if enrollment.ReservesName(trust, now) {
 			return &enrollment
 		}
 	}
 	return nil
+}
+
+// ReservesName reports whether the identity is usable, and not from the future.
+func (e *Enrollment) ReservesName(trust *pki.Trust, now time.Time) bool {
+	return e.IsUsable(trust, now) && !e.EnrolledAt().After(now.Add(pki.Backdate+pki.Tolerance))
+}
+
+// IsRevoked reports whether an eviction or a ban covers the identity. The result depends on no clock.
+func (e *Enrollment) IsRevoked(trust *pki.Trust) bool {
+	var key []byte
+	if e.Key != (Key{}) {
+		key = e.Key[:]
+	}
+	issuance := pki.Issuance{Kind: e.Kind, Name: e.Name, Key: key, NotBefore: time.Unix(e.Begin, 0)}
+	return errors.Is(trust.CheckIssuance(issuance), pki.ErrRevoked)
 }
 
 // IsUsable reports whether the identity is neither expired, revoked nor invalidated by a trust list. An expired
@@ -191,85 +208,4 @@ func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 		return cmp.Or(cmp.Compare(a.FirstBegin, b.FirstBegin), cmp.Compare(b.Kind, a.Kind))
 	})
 	return all
-}
-
-// MaxSize is the maximum size of an encoded list in bytes. It holds about 8,000 identities with typical names.
-const MaxSize = 1 << 20
-
-// Encode returns the enrollments in CBOR, each with a 2-byte length prefix. If they exceed MaxSize, it omits
-// the enrollments that expire first.
-func (l List) Encode() (raw []byte, err error) {
-	all := make(map[int][]byte, len(l))
-	size := 0
-	for i, enrollment := range l {
-		if all[i], err = cose.Marshal(enrollment); err != nil {
-			return nil, err
-		}
-		size += lengthSize + len(all[i])
-	}
-	byEnd := slices.Collect(maps.Keys(all))
-	slices.SortFunc(byEnd, func(a, b int) int { return cmp.Or(cmp.Compare(l[a].End, l[b].End), cmp.Compare(a, b)) })
-	for ; size > MaxSize; byEnd = byEnd[1:] {
-		size -= lengthSize + len(all[byEnd[0]])
-		delete(all, byEnd[0])
-	}
-	for _, i := range slices.Sorted(maps.Keys(all)) {
-		raw = append(binary.BigEndian.AppendUint16(raw, uint16(len(all[i]))), all[i]...)
-	}
-	return raw, nil
-}
-
-const lengthSize = 2
-
-// Parse parses and validates the output of Encode, which may come from another keeper.
-func Parse(raw []byte) (l List, err error) {
-	if len(raw) > MaxSize {
-		return nil, fmt.Errorf("enrollments: %d bytes, at most %d", len(raw), MaxSize)
-	}
-	for len(raw) > 0 {
-		size := math.MaxInt
-		if len(raw) >= lengthSize {
-			size = int(binary.BigEndian.Uint16(raw)) + lengthSize
-		}
-		if size > len(raw) {
-			return nil, errors.New("enrollments: cut off")
-		}
-		var enrollment Enrollment
-		if err = cose.Unmarshal(raw[lengthSize:size], &enrollment); err == nil {
-			err = enrollment.checkEnrollment()
-		}
-		if err == nil && len(l) > 0 && compareIdentity(l[len(l)-1], enrollment) >= 0 {
-			err = errors.New("out of order")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("enrollment %d: %w", len(l), err)
-		}
-		l, raw = append(l, enrollment), raw[size:]
-	}
-	return l, nil
-}
-
-// maxEnd is the end of the year 9999, in seconds since 1970.
-const maxEnd = 253402300799
-
-// checkEnrollment returns an error if the enrollment is malformed.
-func (e *Enrollment) checkEnrollment() error {
-	_, err := pki.ParseName(string(e.Name))
-	if err == nil && e.Inviter != "" {
-		_, err = pki.ParseName(string(e.Inviter))
-	}
-	if err == nil && len(e.Grants) > 0 {
-		_, err = rpcauth.ParseGrants(e.Grants)
-	}
-	switch {
-	case err != nil:
-		return err
-	case e.Kind != pki.KindNode && e.Kind != pki.KindClient:
-		return fmt.Errorf("unknown %s", e.Kind)
-	case e.FirstBegin <= 0 || e.Begin < e.FirstBegin || e.End <= e.Begin || e.End > maxEnd:
-		return errors.New("invalid times")
-	case e.Inviter == "" && len(e.InviterKey) > 0 || e.Inviter != "" && len(e.InviterKey) != len(e.Key):
-		return errors.New("the inviter needs both a name and a key")
-	}
-	return nil
 }

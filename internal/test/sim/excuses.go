@@ -31,7 +31,6 @@ const (
 	runIsRepeated  excuse = "handlers.md: The agent retries a failed or interrupted run"
 	programChanged excuse = "handlers.md: A changed program path or command line runs for the value again"
 	numberIsLower  excuse = "protocol.md: It prefers the highest number"
-	identityIsNew  excuse = "protocol.md: an identity from the last 2 minutes may stay valid"
 	lamportIsAhead excuse = "handlers.md: an event through a host with a fast clock can win for up to 4 minutes."
 	valueEnded     excuse = "protocol.md: `evict` and `status` name the other values, which a client must set again."
 	stepHostIsLost excuse = "failover.md: A rollout stops if the host of the present step is lost."

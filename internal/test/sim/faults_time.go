@@ -38,11 +38,8 @@ func (s *step) breakClocks() {
 	if s.oneIn(2) {
 		h, machines = nil, s.allMachines()
 	}
-	if s.hasOpenEviction() && (h == nil || h.isKeeper) {
-		return // see canEvict
-	}
 	offset := pick(s, -49*time.Hour, -time.Hour, 2*time.Hour, 49*time.Hour, 20*day)
-	if s.activeBans > 0 {
+	if s.activeBans > 0 || s.hasOpenEviction() {
 		offset = min(offset, maxRevocationAhead-day)
 	}
 	s.injectFault(s.hosts[0], clockGroup, func() {

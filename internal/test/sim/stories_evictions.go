@@ -4,6 +4,8 @@ package sim
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -40,7 +42,7 @@ func (s *step) evictWithSkewedKeeper() {
 }
 
 // evictWithoutSkewedIssuer evicts a new client while its issuer is off. The issuer's clock runs ahead. The other keeper
-// lacks the enrollment. The command must ask for a second eviction. That eviction must lock the client out.
+// lacks the enrollment. The eviction must lock the client out anyway, and block its name for a while.
 func (s *step) evictWithoutSkewedIssuer() {
 	s.foundCluster(plainTraits(3, 2))
 	issuer, keeper := s.members[0], s.members[1]
@@ -52,11 +54,10 @@ func (s *step) evictWithoutSkewedIssuer() {
 	keeper.startAgent()
 	time.Sleep(time.Second)
 	e := s.beginClientEviction(c)
-	for range 2 {
-		s.evictIdentity(e, keeper)
-		time.Sleep(2*time.Minute + time.Second)
-		s.tryEvictedClient(c, keeper)
-	}
+	s.evictIdentity(e, keeper)
+	invite := s.askAgent(keeper, "invite", "client", c.name, "--grant=admin")
+	s.expectf("evictions succeed", strings.Contains(e.output, "is free from") &&
+		strings.Contains(invite.stderr, "is free from"), "got %s and %v, want a time", e.output, invite)
 	r := s.fireEvent(c, keeper, s.newEvent("work", filter{}), waitNone)
 	s.expectf("evicted clients are refused", r.code == exitRefused, "got %v, want a refusal", r)
 }
@@ -200,4 +201,47 @@ func (s *step) returnToEvictedKeeper() {
 		time.Sleep(10 * time.Second)
 	})
 	s.recoverCluster()
+}
+
+// evictAfterFastKeeper lets the only keeper issue two clients while its clock is 10 minutes ahead. After the correction
+// of that clock, it evicts the first client by name, and the second client by its token.
+func (s *step) evictAfterFastKeeper() {
+	const offset = 10 * time.Minute
+	s.foundCluster(plainTraits(3, 1))
+	keeper, secrets := s.members[0], make(map[string]string)
+	keeper.Do(func() { must(os.MkdirAll(os.TempDir(), 0o700)) })
+	wrong := keeper.beginTrouble(wrongClock)
+	keeper.ClockOffset = offset
+	for _, name := range []string{"by-name", "by-token"} {
+		secrets[name] = keeper.mustRun("", "pki", "issue", "client", name, "--grant=event:*", "--out=-")
+	}
+	keeper.ClockOffset = 0
+	wrong.endPeriod()
+	time.Sleep(time.Minute)
+	text := s.admin.mustRun("", "evict", "by-name")
+	s.expectf("evictions succeed", !strings.Contains(text, "key."), "got %q, want only names", text)
+	s.admin.mustRun("", "invite", "client", "by-name", "--grant=admin") // the name is free
+	var report struct{ Identities []identity }
+	keeper.runCommand("", "--json", "pki", "list").decodeJSON(&report)
+	i := slices.IndexFunc(report.Identities, func(one identity) bool { return one.Name == "by-token" })
+	s.admin.mustRun("", "evict", "token."+report.Identities[i].Token)
+	time.Sleep(offset)
+	for name, secret := range secrets {
+		m := s.addMachine(name)
+		m.mustRun(secret, "enroll", "--rpc-addr", keeper.rpcAddress())
+		s.expectRefusal(m, s.members[1])
+	}
+}
+
+// evictTwoHostsAtOnce evicts a second host while the rotation for the first host waits for a member with a full disk.
+// The second host has the epoch of that rotation, so its eviction needs a further rotation.
+func (s *step) evictTwoHostsAtOnce() {
+	s.foundCluster(plainTraits(4, 1))
+	keeper, slow, first, second := s.members[0], s.members[1], s.members[2], s.members[3]
+	s.beginPeriod(fullDisk, slow)
+	slow.Disk.IsFull = true
+	s.users.Go(func() { s.evictIdentity(s.beginHostEviction(first), keeper) })
+	time.Sleep(25 * time.Second)
+	s.evictIdentity(s.beginHostEviction(second), keeper)
+	s.users.Wait()
 }

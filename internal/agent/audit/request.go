@@ -1,0 +1,39 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"strings"
+)
+
+// Request describes an event or a query that this host has accepted.
+type Request struct {
+	Action, Name string
+	ID           [16]byte // of the first event in a batch
+	Count        int      // size of a batch
+	Client       string
+	Token        [16]byte
+	Origin       string // the node that the client has called
+
+	// Only the origin sets these fields.
+	Source  string   // address of the client
+	Targets []string // names and tag filters; empty for all hosts
+}
+
+// Record returns the record of the request.
+func (r Request) Record() Record {
+	record := Record{
+		Action: r.Action, Actor: r.Client, Token: hex.EncodeToString(r.Token[:]), Name: r.Name,
+		Detail: hex.EncodeToString(r.ID[:]),
+	}
+	if r.Count > 1 {
+		record.Count = r.Count
+		record.Detail += fmt.Sprintf(" and %d more", r.Count-1)
+	}
+	record.Detail += " through " + r.Origin
+	if r.Source != "" {
+		record.Detail += fmt.Sprintf(" from %s for %s", r.Source, cmp.Or(strings.Join(r.Targets, ", "), "all hosts"))
+	}
+	return record
+}
