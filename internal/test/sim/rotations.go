@@ -79,7 +79,8 @@ func (s *step) changeKeys(keeper *host, args ...string) (report rotationReport, 
 	goal := map[string]string{"rotate": "done", "install": "installed", "use": "using", "remove": "removed"}[args[0]]
 	for _, h := range s.members {
 		state := states[h.name]
-		isNamed := state == goal || slices.Contains(report.Missing, h.name) || state != "" && r.code != 0
+		isNamed := state == goal || slices.Contains(report.Missing, h.name) || state != "" && r.code != 0 ||
+			strings.HasPrefix(state, "unreachable (was stopped") && h.hadTrouble(down, r.begunAt)
 		if mayHaveLeft := h.stoppedAt.After(h.knownAt); !mayHaveLeft {
 			s.expectUnlessf(keeper.excuseOmission(h, r.begunAt), rotationsAreTrue, isNamed,
 				"%s is omitted: %v", h.name, r)
