@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/secgossip/secgossip/client"
@@ -24,6 +25,9 @@ const serfAddrVariable = "SERF_RPC_ADDR"
 
 // isLocalAddress reports whether an agent on this host could listen on addr.
 func isLocalAddress(addr string) bool {
+	if strings.HasPrefix(addr, ":") {
+		addr = "[::]" + addr
+	}
 	address, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return false

@@ -47,8 +47,7 @@ func (e *env) checkIssuedClient(view *revokedView, name string) {
 	}
 	tokens, err := home.IssuedTokens(dir, time.Now())
 	if err == nil && !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) }) {
-		view.markUnknown("{} is not in {}, "+
-			"which lacks clients of other keepers and of earlier versions", name,
+		view.markUnknown("{} is not in {}, which lacks the tokens of other keepers and of earlier versions", name,
 			problem.Here("secgossip pki list"))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
@@ -14,11 +15,19 @@ import (
 func newRenewCmd(e *env) *cobra.Command {
 	var root rootFlags
 	var unlock homedir.Unlock
+	var destination string
+	var hasNewKey bool
 	cmd := &cobra.Command{
 		Use:     "renew",
-		Short:   "Renew this keeper's issuing CA until the root CA expires",
+		Short:   "Renew a keeper's issuing CA, or a laptop's client",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			if destination != "" {
+				return e.renewVia(cmd.Context(), home, destination, root, hasNewKey)
+			}
+			if hasNewKey || home.IsLaptop() {
+				return fmt.Errorf("%w: to certify the client of a laptop, name a member by --via", session.ErrUsage)
+			}
 			unlock, dir, err := keySourceOf(home, unlock)
 			if err != nil {
 				return err
@@ -41,5 +50,8 @@ func newRenewCmd(e *env) *cobra.Command {
 	}
 	unlockFlags(cmd, &unlock)
 	root.addFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
+	cmd.Flags().StringVar(&destination, "via", "",
+		"certify this home's client again, with the records of the member `HOST`")
+	cmd.Flags().BoolVar(&hasNewKey, "new-key", false, newKeyUsage)
 	return cmd
 }

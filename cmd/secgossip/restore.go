@@ -128,6 +128,11 @@ func (e *env) restoreRoot(ctx context.Context, home homedir.Home, order homedir.
 	}
 	e.recordChange("the root was put into %s", home)
 	return e.printResult(map[string]string{"home": string(home)}, func(w io.Writer) {
+		if home.IsLaptop() {
+			fmt.Fprint(w, e.hint("The root key is in {}/ca. If it has been on a server, replace it now: {}\n",
+				home, problem.Here("secgossip pki rotate")))
+			return
+		}
 		fmt.Fprintf(w, "The cluster's root is in %s/ca. Make keepers with it, and remove it then.\n", home)
 	})
 }

@@ -21,6 +21,7 @@ func (c InitialConfig) MarshalFor(home homedir.Home) ([]byte, error) {
 	c.RetryJoin = omit(c.RetryJoin, values.itemsOf("retry-join").split(splitJoinTargets))
 	c.EventHandlers = omit(c.EventHandlers, values.itemsOf("event-handler"))
 	c.HandlerWritable = omit(c.HandlerWritable, values.itemsOf("handler-writable").split(scalar.SplitPaths))
+	c.HandlerNetwork = c.HandlerNetwork && values.Text("handler-network") != "true"
 	if values.Text("profile") == c.Profile {
 		c.Profile = ""
 	}

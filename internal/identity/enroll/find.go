@@ -11,6 +11,8 @@ var (
 	ErrNone = fmt.Errorf("%w: the input has no text that begins with %s", ErrInvitation, prefix)
 	// ErrIncompleteInvitation is returned if a text contains only a truncated or altered invitation.
 	ErrIncompleteInvitation = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
+	// ErrSeveral is returned if a text contains different invitations.
+	ErrSeveral = fmt.Errorf("%w: there are several; enter the one for this host", ErrInvitation)
 )
 
 // minTextLength is a lower bound for the length of an invitation, because a digit holds less than 6 bits.
@@ -49,7 +51,7 @@ func Find(text []byte) (Invitation, error) {
 		case found == nil:
 			found, invitation, err = rest[:size], parsed, nil
 		case !bytes.Equal(found, rest[:size]):
-			return Invitation{}, fmt.Errorf("%w: there are several; enter the one for this host", ErrInvitation)
+			return Invitation{}, ErrSeveral
 		}
 	}
 	return invitation, err

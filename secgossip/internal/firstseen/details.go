@@ -15,12 +15,12 @@ import (
 // releases refuse unknown keys in File.
 
 const (
-	detailsFile = "first-seen-details"
+	DetailsFile = "first-seen-details"
 
 	// maxValues is the maximum number of recorded values, four for each name that a cluster can store.
 	maxValues = 1024
 
-	// maxDetailsSize is the maximum length of detailsFile, with the longest names and texts.
+	// maxDetailsSize is the maximum length of DetailsFile, with the longest names and texts.
 	maxDetailsSize = maxValues*1024 + MaxRevocations*256
 )
 
@@ -86,7 +86,7 @@ func pickValueToDrop(all []Value, current observation) int {
 	return least
 }
 
-// detailsContent is the content of detailsFile.
+// detailsContent is the content of DetailsFile.
 type detailsContent struct {
 	Values  []Value    `cbor:"1,keyasint,omitempty"`
 	Reasons [][]reason `cbor:"2,keyasint,omitempty"`
@@ -108,7 +108,7 @@ type reasonKey struct {
 
 func (r *Revocation) reasonKey() reasonKey { return reasonKey{r.Kind, r.Name, r.KeeperKey, r.IssuedAt} }
 
-// saveDetails writes detailsFile. It does not create an empty file.
+// saveDetails writes DetailsFile. It does not create an empty file.
 func (s *Store) saveDetails(records Records) {
 	var reasons []reason
 	for _, revocation := range records.Revocations {
@@ -116,11 +116,11 @@ func (s *Store) saveDetails(records Records) {
 	}
 	if len(reasons)+len(records.Values) > 0 {
 		body, err := cose.Marshal(detailsContent{records.Values, slices.Collect(slices.Chunk(reasons, pageSize))})
-		_ = s.files.Save(detailsFile, body, err) // the next call of Save repeats a failed write
+		_ = s.files.Save(DetailsFile, body, err) // the next call of Save repeats a failed write
 	}
 }
 
-// addDetails adds the content of detailsFile to records.
+// addDetails adds the content of DetailsFile to records.
 func (r *Records) addDetails(body []byte) error {
 	var c detailsContent
 	if err := cose.Unmarshal(body, &c); err != nil {
