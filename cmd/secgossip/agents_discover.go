@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
@@ -81,16 +83,14 @@ func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
 
 // fetchKeepers asks the first reachable agent for the keepers.
 func (e *env) fetchKeepers(ctx context.Context, home homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
-	agent, err := client.Open(string(home), joinAgents(agents, ","))
+	agent, err := e.openProbe(home, agents)
 	if err != nil {
 		return nil, err
 	}
 	defer agent.Close()
 	trust, err := e.fetchTrust(ctx, agent)
 	if err != nil {
-		first := &session.Session{
-			Addr: agents[0].String(), Client: &client.Client{Timeout: min(e.timeout, agentCheckTimeout)},
-		}
+		first := &session.Session{Addr: agents[0].String(), Client: agent}
 		return nil, first.ExplainCallError(err)
 	}
 	if len(trust.GetKeepers()) == 0 {
@@ -139,7 +139,7 @@ func (e *env) checkAgents(ctx context.Context, home homedir.Home, agents []homed
 	if len(agents) == 0 {
 		return nil
 	}
-	all, err := client.Open(string(home), joinAgents(agents, ","))
+	all, err := e.openProbe(home, agents)
 	if err != nil {
 		return slices.Repeat([]error{err}, len(agents))
 	}
@@ -161,12 +161,27 @@ func (e *env) checkAgents(ctx context.Context, home homedir.Home, agents []homed
 	return results
 }
 
+func (e *env) probeTimeout() time.Duration {
+	return cmp.Or(e.dialTimeout, min(e.timeout, agentCheckTimeout))
+}
+
+// openProbe returns the client of a home, for the check of some agents.
+func (e *env) openProbe(home homedir.Home, agents []homedir.Agent) (*client.Client, error) {
+	if err := e.trySSHKey(home); err != nil {
+		return nil, err
+	}
+	c, err := client.Open(string(home), joinAgents(agents, ","))
+	if err == nil {
+		c.Timeout, private.Edit(c).DialTimeout = e.probeTimeout(), e.dialTimeout
+	}
+	return c, err
+}
+
 // fetchTrust calls FetchTrust, the only call without side effects that needs no grant.
 func (e *env) fetchTrust(ctx context.Context, agent secgossipv1connect.AgentServiceClient) (
 	*secgossipv1.FetchTrustResponse, error,
 ) {
-	limit := min(e.timeout, agentCheckTimeout)
-	return rpc.CallWithTimeout(ctx, limit, agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
+	return rpc.CallWithTimeout(ctx, e.probeTimeout(), agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
 }
 
 func joinAgents(agents []homedir.Agent, separator string) string {
@@ -197,7 +212,7 @@ func checkAgentAddress(addr string) error {
 // checkNodeNames returns an error if another node answers at the address of a new agent. Such an agent would never
 // serve a call, and could replace a correct entry for that address.
 func (e *env) checkNodeNames(ctx context.Context, home homedir.Home, added []homedir.Agent) error {
-	ctx, cancel := context.WithTimeout(ctx, nameCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(nameCheckTimeout, e.dialTimeout))
 	defer cancel()
 	for _, err := range e.checkAgents(ctx, home, added) {
 		if errors.Is(err, client.ErrOtherNode) {

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
@@ -53,8 +54,11 @@ func (e *env) connect() (*session.Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := e.trySSHKey(home); err != nil {
+		return nil, err
+	}
 	agent := client.New(operator, agents)
-	agent.Timeout = e.timeout
+	agent.Timeout, private.Edit(agent).DialTimeout = e.timeout, e.dialTimeout
 	agent.Busy = func(reason string, pause time.Duration) {
 		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", term.SafeText(reason), pause))
 	}
@@ -217,4 +221,13 @@ func (e *env) connectWithGrant(verbs ...rpcauth.Verb) (*session.Session, error) 
 	}
 	s.Close()
 	return e.connectToHost(e.hostSocket()), nil
+}
+
+// trySSHKey lets ssh-agent ask its user once, before the timeouts of the network begin.
+func (e *env) trySSHKey(home homedir.Home) error {
+	if e.hasTriedSSHKey {
+		return nil
+	}
+	e.hasTriedSSHKey = true
+	return home.TrySSHKey()
 }

@@ -98,7 +98,7 @@ func (search handlerSearch) findSimilarName() string {
 	return ""
 }
 
-// typoWarner is an RPC client that warns if the agent has a handler only for a name that resembles the fired name.
+// typoWarner is an RPC client that warns if an event's name or filter seems mistyped.
 type typoWarner struct {
 	secgossipv1connect.AgentServiceClient
 	e    *env
@@ -109,6 +109,9 @@ func (w typoWarner) FireEvent(
 	ctx context.Context, req *secgossipv1.FireEventRequest,
 ) (*secgossipv1.FireEventResponse, error) {
 	answer, err := w.AgentServiceClient.FireEvent(ctx, req)
+	if answer.GetMatchesNoHost() {
+		w.e.warn("no host matches this event: check --node and --tag")
+	}
 	if similar := answer.GetSimilarName(); similar != "" {
 		w.e.warn("no handler of this agent matches {}. Do you mean {}? With --wait=done, you see all hosts",
 			w.name, term.SafeText(similar))

@@ -28,6 +28,9 @@ const maxPassphrase = 4096
 // result is raw text for keyring.PassphraseTextLocker. Flags and environment variables are not supported,
 // because other processes can read them. If ctx ends, passphrase stops waiting and restores the terminal.
 func (e *env) passphrase(ctx context.Context, file, prompt string) ([]byte, error) {
+	if e.nodeObstacle != nil { // an encrypted key needs as much as the keys of a node
+		return nil, e.nodeObstacle
+	}
 	switch file {
 	case "-":
 		return readUntilCanceled(ctx, func() ([]byte, error) { return readPassphrase(e.stdin) })

@@ -44,8 +44,8 @@ func acceptPayloadArgument(
 			cmd.PrintErrln("secgossip:", waitNeedsEquals) // no error, because a name or a payload may be this word
 		}
 		if len(payload) > 1 {
-			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", session.ErrUsage, len(payload),
-				args[0])
+			return problem.New(fmt.Errorf("%w: %d arguments after %.64q, want one payload at most",
+				session.ErrUsage, len(payload), args[0]), "put a payload with spaces in quotes")
 		}
 		// Repeat the checks of the root command, because they ran before the flags after NAME were parsed.
 		if check := cmd.Root().PersistentPreRunE; check != nil {

@@ -38,6 +38,7 @@ func newReloadCmd(e *env) *cobra.Command {
 						e.warn(intervalWithoutEffect)
 					}
 				}
+				e.showNotes(answer.GetNotes())
 				return e.printReload(answer.GetAdded(), answer.GetRemoved(),
 					answer.GetChanged(), answer.GetSettings(), answer.GetRestart())
 			})
@@ -45,6 +46,12 @@ func newReloadCmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&service, "service", false, "reload the agent of the calling systemd unit")
 	return cmd
+}
+
+func (e *env) showNotes(notes []string) {
+	for _, note := range notes {
+		e.warn("note: {}", term.SafeText(note))
+	}
 }
 
 // reloadTimeout limits `reload --service`. It is shorter than systemd's default timeout for a reload.

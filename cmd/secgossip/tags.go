@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newTagsCmd(e *env) *cobra.Command {
@@ -34,6 +35,10 @@ func newTagsCmd(e *env) *cobra.Command {
 				if deleted[i], err = scalar.ParseText(name); err != nil {
 					return fmt.Errorf("%w: --delete %w", session.ErrUsage, err)
 				}
+			}
+			if home, err := e.home(); err == nil && home.HasNodeAlone() {
+				e.warn("this host has no client, so change the setting `tag` in config.yaml, and run {}",
+					problem.Here("secgossip reload"))
 			}
 			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				e.warnOfMissingTags(ctx, s, deleted)

@@ -17,6 +17,18 @@ var (
 			"This warning ends with the next run, or after a day",
 			Here("secgossip audit show --refused"), OnOther("secgossip pki signer")),
 	})
+	SignerIgnored = declare(Declaration{
+		Code: "signer-ignored", Severity: Advice, Kind: Handlers,
+		Text:  "{1} ignores a key: {2}",
+		Cause: "the file lacked a line end when the key was added",
+		Fix:   Do("put each key on a line of its own"),
+	})
+	HandlerExposed = declare(Declaration{
+		Code: "handler-exposed", Severity: Advice, Kind: Handlers,
+		Text:  "{1}",
+		Cause: "each entry with `run` is a handler of its own",
+		Fix:   Do("change the settings, and run {}", Here("secgossip reload")),
+	})
 	SignersBypassed = declare(Declaration{
 		Code: "signers-bypassed", Severity: Warning, Kind: Security,
 		Text:  "{1} is not fully protected: {2}",

@@ -78,5 +78,6 @@ func check(t *testing.T, err error) {
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
 	settings := loopback.Settings("event-handler=member-failed=/bin/true")
-	return runner.Check(newHome(t), settings) == nil
+	_, failure := runner.Check(newHome(t), settings)
+	return failure == nil
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
-// provider. It changes nothing.
-func Check(home homedir.Home, chosen settings.Settings) error {
+// provider. It also returns the warnings about signers. It changes nothing.
+func Check(home homedir.Home, chosen settings.Settings) (warnings []error, _ error) {
 	chosen = withFolderHandlers(home, chosen)
 	_, err := chooseAccount(home, chosen)
 	problems := []error{err, checkStateDir(home, chosen.StateDir)}
@@ -32,9 +32,12 @@ func Check(home homedir.Home, chosen settings.Settings) error {
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
 	defer cancel()
 	if err == nil {
+		for _, status := range handlers.Stats() {
+			warnings = append(warnings, status.Warnings...)
+		}
 		problems = append(problems, handlers.Close(ctx))
 	}
-	return errors.Join(problems...)
+	return warnings, errors.Join(problems...)
 }
 
 // checkStateDir returns an error if the agent of another home uses the state directory.

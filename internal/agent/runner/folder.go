@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -57,7 +58,7 @@ func (f *handlerFolder) awaitUpdate() {
 	defer f.updateMu.Unlock()
 }
 
-// updateFolder adds and removes handlers if the folder has changed. It does not read the settings files, because an
+// updateFolder adds and removes handlers if the folder has changed. It does not apply the settings files, because an
 // administrator may not have finished editing them. A program that cannot run becomes a degraded handler.
 func (r *Runner) updateFolder(l *link.Link) error {
 	r.reloadMu.Lock()
@@ -97,6 +98,12 @@ func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry)
 			r.logger.Warn("file in the folder of handlers ignored", "reason", file.String())
 		}
 	}
+	// A new program waits for a reload if the files already have its entry, which may name signers.
+	onDisk, running := r.inspectSettings().Settings, r.handlers.Stats()
+	chosen.Handlers = slices.DeleteFunc(chosen.Handlers, func(spec handler.Spec) bool {
+		return spec.LacksEntry && onDisk.HasFolderEntry(spec.Name) &&
+			!slices.ContainsFunc(running, func(s handler.Stats) bool { return s.Spec.Name == spec.Name })
+	})
 	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {
 		return err
 	}

@@ -124,5 +124,8 @@ func (s *service) Reload(ctx context.Context, _ *secgossipv1.ReloadRequest) (*se
 	if err != nil {
 		return nil, runnerUnavailableError(err)
 	}
+	if report, err := s.Runner.Status(); err == nil {
+		changes.Notes = report.Advice
+	}
 	return changes, nil
 }

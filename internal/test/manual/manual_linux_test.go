@@ -153,7 +153,7 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // the default home of a regular user
 	case "ci":
 		script = "export SECGOSSIP_HOME=$HOME/job; " + script
-		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["web-1"] + " && cat root/ci.secret) VERSION=v1.2.5; " + script
+		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["laptop"] + " && cat root/ci.secret) VERSION=v1.2.5; " + script
 	}
 	where := fmt.Sprintf("%s, %s, on %s:\n%s", page, s.section, name, s.script)
 	if strings.HasPrefix(s.script, "secgossip ") && s.countCommands() > 1 && !s.isReadOnly() {
