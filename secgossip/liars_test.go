@@ -138,7 +138,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 			if got := lines(log, "at="+h.name, "member reports live members as failed", "node="+liar.name); len(got) != 1 {
 				t.Errorf("%s logs %q, want one line", h.name, got)
 			}
-			if want := "in quarantine for false reports or invalid data: " + liar.name; !slices.Contains(h.problemTexts(), want) {
+			if want := "in quarantine for suspecting live members: " + liar.name; !slices.Contains(h.problemTexts(), want) {
 				t.Errorf("%s lists %q, want %q", h.name, h.problemTexts(), want)
 			}
 		}

@@ -37,7 +37,7 @@ func (h *host) wantStates(when, want string) {
 
 func (h *host) problemCodes() (codes []string) {
 	for _, p := range h.node.ListProblems() {
-		if p.Severity != problem.Advice {
+		if p.Severity != problem.Advice || p.Code == problem.TemporaryNoAnswer.Code {
 			codes = append(codes, p.Code)
 		}
 	}
@@ -55,6 +55,9 @@ func TestTemporaryHostVanishesAfterTenMinutes(t *testing.T) {
 		a.wantStates("after 9 minutes", "crashed failed/failed, stopped left/away")
 		if got, want := a.problemCodes(), []string{problem.TemporaryNoAnswer.Code}; !slices.Equal(got, want) {
 			t.Errorf("after 9 minutes, the problems are %q, want %q", got, want)
+		}
+		if slices.ContainsFunc(a.node.ListProblems(), func(p Problem) bool { return p.Severity != problem.Advice }) {
+			t.Error("a host that needs no action causes a warning")
 		}
 		before := len(a.observations.memberEvents())
 		time.Sleep(2 * time.Minute)

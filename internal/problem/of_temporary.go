@@ -3,7 +3,7 @@ package problem
 // Problems of temporary hosts, which are expected to leave the cluster.
 var (
 	TemporaryNoAnswer = declare(Declaration{
-		Code: "temporary-no-answer", Severity: Warning, Kind: Members, Key: "temporary",
+		Code: "temporary-no-answer", Severity: Advice, Kind: Members, Key: "temporary",
 		IsUnshared: true, IsUnanswered: true,
 		Text:  "no answer from the temporary hosts {1}",
 		Cause: "they have ended without a shutdown, or a firewall is between them and this host",

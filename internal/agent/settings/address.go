@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/secgossip/secgossip/internal/agent/metrics"
 )
@@ -42,6 +43,10 @@ func parseMetricsAddr(s string) (addr MetricsAddr, err error) {
 // parseAdvertise parses an advertised address. A missing port becomes 0, which means the port of Bind.
 func parseAdvertise(s string) (netip.AddrPort, error) {
 	addr, err := parseAddr(s, 0)
+	host, port, _ := strings.Cut(s, ":")
+	if err != nil && !strings.Contains(port, ":") && strings.ContainsFunc(host, unicode.IsLetter) {
+		return addr, fmt.Errorf("%w; a DNS name belongs into retry-join of the other hosts", err)
+	}
 	if err == nil && (addr.Addr().IsUnspecified() || addr.Addr().IsMulticast()) {
 		return netip.AddrPort{}, fmt.Errorf("%q: others cannot reach it", s)
 	}

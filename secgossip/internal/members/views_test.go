@@ -59,8 +59,8 @@ func TestViewCoversMembersTagsAndKeys(t *testing.T) {
 	} {
 		v, c := newTestViews(3)
 		before := v.updateView()
-		if change(c); v.updateView() == before {
-			t.Errorf("%s: got the same view, want another view", name)
+		if change(c); (v.updateView() == before) != (name == "suspicion") {
+			t.Errorf("%s: want the same view only after a suspicion", name)
 		}
 	}
 }
