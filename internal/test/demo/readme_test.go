@@ -8,17 +8,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-// The test runs each command of the README's console blocks on the demo's cluster. The README may omit lines.
+// The test runs each command of the README's console blocks on a terminal, with the demo's cluster. The README may omit
+// lines.
 func TestReadmeShowsRealOutput(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts three agents: make full runs it")
+	}
+	if _, err := exec.LookPath("script"); err != nil {
+		missing.Skipf(t, "%v", err)
 	}
 	must := func(err error) {
 		t.Helper()
@@ -49,7 +55,13 @@ func TestReadmeShowsRealOutput(t *testing.T) {
 			client = keeper
 		}
 		args = append([]string{"--home", c.PathOf(client), "--rpc-addr", c.nodes[0].RPC}, args...)
-		output, _ := exec.CommandContext(t.Context(), c.Bin, args...).CombinedOutput() // some examples fail
+		command := shell.Quote(c.Bin)
+		for _, arg := range args {
+			command += " " + shell.Quote(arg)
+		}
+		terminal := exec.CommandContext(t.Context(), "script", "-qc", "stty cols 200 -onlcr; "+command, os.DevNull)
+		terminal.Env = append(os.Environ(), "SHELL=/bin/sh", "NO_COLOR=1")
+		output, _ := terminal.CombinedOutput() // some examples fail
 		for line := range strings.Lines(example[2]) {
 			if !strings.Contains(normalizeOutput(string(output)), normalizeOutput(line)) {
 				t.Errorf("README.md shows %q, but `secgossip %s` prints:\n%s", line, example[1], output)
