@@ -35,9 +35,9 @@ func inviteAll(
 		case err == nil:
 			views = append(views, view)
 		case len(names) > 1 && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition):
-			refused.add(err, name)
+			refused.addNames(err, name)
 		case len(views) > 0: // the remaining names would fail with the same error
-			refused.add(s.ExplainCallError(err), names[i:]...)
+			refused.addNames(s.ExplainCallError(err), names[i:]...)
 			return views, refused, nil
 		default:
 			return nil, nil, err
@@ -100,7 +100,7 @@ type refusal struct {
 	hint   problem.Fix
 }
 
-func (r *refusals) add(err error, names ...pki.Name) {
+func (r *refusals) addNames(err error, names ...pki.Name) {
 	reason := rpc.ErrorText(err)
 	index := slices.IndexFunc(*r, func(entry refusal) bool { return entry.reason == reason })
 	if index < 0 {
