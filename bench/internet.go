@@ -19,7 +19,8 @@ import (
 
 const (
 	farPatience  = 30 * time.Second // limits each wait for an event, a rotation or the healing
-	farWarmUp    = 30 * time.Second // between the start of a condition and its first event
+	farWarmUp    = time.Minute      // between the start of a condition and its first measurement
+	farIdleTime  = 2 * time.Minute  // during which the router counts idle traffic
 	farPause     = 2 * time.Second  // between two events or rotations
 	farSplit     = 2 * time.Minute  // long enough for the failure detector of Serf's profile wan
 	farEvents    = 30
@@ -28,15 +29,17 @@ const (
 
 var conditions = []condition{
 	{name: "no loss"}, {name: "5 % loss", loss: 0.05}, {name: "20 % loss", loss: 0.2},
-	{name: "UDP blocked", isUDPBlocked: true},
+	{name: "UDP blocked", isUDPBlocked: true}, {name: "one slow host", hasSlowHost: true},
 }
 
 // farRows names the results of measureCondition, in their order.
-var farRows = []string{"event, median / maximum", "rotations that succeed, median", "false failures", "healing"}
+var farRows = []string{
+	"idle traffic of a host", "event, median / maximum", "rotations that succeed, median", "false failures", "healing",
+}
 
 // measureInternet runs this program again in an empty network namespace, where it calls compareFarClusters. So the
-// routers leave the network of this machine unchanged.
-func measureInternet(ctx context.Context, bin, serfBin string) error {
+// routers leave the network of this machine unchanged. The programs are secgossip, Serf and an optional former commit.
+func measureInternet(ctx context.Context, programs []*program) error {
 	if reason := lab.WhyNoNetworks(ctx); reason != "" {
 		fmt.Printf("Skipped the part internet: %s\n\n", reason)
 		return nil
@@ -45,24 +48,27 @@ func measureInternet(ctx context.Context, bin, serfBin string) error {
 	if err != nil {
 		return err
 	}
-	command := exec.CommandContext(ctx, "unshare", "--net", self, "-bin", bin, "-far-serf", serfBin)
+	command := exec.CommandContext(ctx, "unshare", "--net", self, "-bin", programs[0].bin, "-far-serf", programs[1].bin)
+	if len(programs) > 2 {
+		command.Args = append(command.Args, "-former", programs[2].name, "-far-former", programs[2].bin)
+	}
 	command.Stdout, command.Stderr = os.Stdout, os.Stderr
 	command.Cancel = func() error { return command.Process.Signal(os.Interrupt) } // so that it removes its hosts
 	return command.Run()
 }
 
 // compareFarClusters measures one cluster for each condition and program, all at the same time, and prints a table.
-func compareFarClusters(ctx context.Context, bin, serfBin string) error {
+func compareFarClusters(ctx context.Context, builds []*program, serfBin string) error {
 	if addresses, err := net.InterfaceAddrs(); err != nil || len(addresses) > 0 {
 		return errors.Join(err, errors.New("-far-serf needs an empty network namespace: use -parts internet"))
 	}
-	serfWith := func(profile string) program {
-		return program{name: "Serf, " + profile, start: func(want setup) (system, error) {
+	serfWith := func(profile string) *program {
+		return &program{name: "Serf, " + profile, start: func(want setup) (system, error) {
 			want.serfProfile = profile
 			return startSerf(ctx, serfBin, filepath.Join(filepath.Dir(serfBin), strconv.Itoa(want.router.subnet)), want)
 		}}
 	}
-	programs := []program{*newSecgossip(ctx, "secgossip", bin), serfWith("lan"), serfWith("wan")}
+	programs := append(builds, serfWith("lan"), serfWith("wan"))
 	results := make([][]string, len(conditions)*len(programs))
 	problems := make([]error, len(results))
 	var running sync.WaitGroup
@@ -76,7 +82,11 @@ func compareFarClusters(ctx context.Context, bin, serfBin string) error {
 	}
 	running.Wait()
 	var all table
-	all.addRow("measured", "links", programs[0].name, programs[1].name, programs[2].name)
+	header := []string{"measured", "condition"}
+	for _, p := range programs {
+		header = append(header, p.name)
+	}
+	all.addRow(header...)
 	for row, what := range farRows {
 		for i, c := range conditions {
 			cells := []string{what, c.name}
@@ -95,7 +105,7 @@ func compareFarClusters(ctx context.Context, bin, serfBin string) error {
 }
 
 // runFarCluster starts a cluster on links without faults, measures it under one condition, and stops it.
-func runFarCluster(ctx context.Context, p program, c condition, subnet int) (_ []string, err error) {
+func runFarCluster(ctx context.Context, p *program, c condition, subnet int) (_ []string, err error) {
 	r, err := startRouter(ctx, subnet)
 	if err != nil {
 		return nil, err
@@ -121,12 +131,16 @@ func runFarCluster(ctx context.Context, p program, c condition, subnet int) (_ [
 // measureCondition returns one cell for each of farRows. After an error, it returns the cells so far.
 func measureCondition(ctx context.Context, s system, r *router, c condition) (cells []string, err error) {
 	r.condition.Store(&c)
+	if c.hasSlowHost {
+		defer slowDown(ctx, processTree(s.pid(farHosts-1)))()
+	}
 	if err := wait(ctx, farWarmUp); err != nil {
 		return nil, err
 	}
+	idle := func(ctx context.Context, _ system) (string, error) { return countIdleBytes(ctx, r) }
 	heal := func(ctx context.Context, s system) (string, error) { return timeHealing(ctx, s, r) }
 	for _, measure := range []func(context.Context, system) (string, error){
-		timeFarEvents, timeFarRotations, countFailures, heal,
+		idle, timeFarEvents, timeFarRotations, countFailures, heal,
 	} {
 		cell, err := measure(ctx, s)
 		if err != nil {
@@ -135,6 +149,13 @@ func measureCondition(ctx context.Context, s system, r *router, c condition) (ce
 		cells = append(cells, cell)
 	}
 	return cells, nil
+}
+
+// countIdleBytes measures the IP bytes that an average host sends.
+func countIdleBytes(ctx context.Context, r *router) (string, error) {
+	before := r.sentBytes.Load()
+	err := wait(ctx, farIdleTime)
+	return fmt.Sprintf("%.0f B/s", float64(r.sentBytes.Load()-before)/farHosts/farIdleTime.Seconds()), err
 }
 
 // timeFarEvents measures the time from the call until an event has reached the last agent. It fires at a fixed rate.

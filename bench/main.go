@@ -149,10 +149,15 @@ func main() {
 	chosen := flag.String("parts", strings.Join(partNames(), ","), "what is measured")
 	former := flag.String("former", "", "a commit of this repository to measure too")
 	farSerf := flag.String("far-serf", "", "the program serf; only the part internet sets this flag")
+	farFormer := flag.String("far-former", "", "the program of -former; only the part internet sets this flag")
 	flag.Parse()
 	var err error
 	if *farSerf != "" {
-		err = compareFarClusters(ctx, *bin, *farSerf)
+		builds := []*program{newSecgossip(ctx, "secgossip", *bin)}
+		if *farFormer != "" {
+			builds = append(builds, newSecgossip(ctx, *former, *farFormer))
+		}
+		err = compareFarClusters(ctx, builds, *farSerf)
 	} else {
 		err = run(ctx, *bin, *former, strings.Split(*chosen, ","))
 	}
@@ -221,7 +226,7 @@ func run(ctx context.Context, bin, former string, chosen []string) (err error) {
 		case "footprint":
 			measured = programs
 		case "internet":
-			err = measureInternet(ctx, bin, filepath.Join(folder, "serf"))
+			err = measureInternet(ctx, measured)
 		case "seal":
 			err = measureSealing(ctx, programs[0], programs[1])
 		case "wait":

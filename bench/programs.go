@@ -12,6 +12,7 @@ import (
 // program is a build of secgossip or Serf. It is one column of the table.
 type program struct {
 	name    string
+	bin     string
 	start   func(setup) (system, error)
 	figures []figure // of all turns
 }
@@ -19,7 +20,7 @@ type program struct {
 // newSecgossip returns the build of secgossip in the file bin.
 func newSecgossip(ctx context.Context, name, bin string) *program {
 	start := func(want setup) (system, error) { return startSecgossip(ctx, bin, want) }
-	return &program{name, start, measureSize(bin)}
+	return &program{name, bin, start, measureSize(bin)}
 }
 
 // buildSerf builds Serf's program in folder, from the module that go.mod names.
@@ -27,7 +28,7 @@ func buildSerf(ctx context.Context, folder string) (*program, error) {
 	bin := filepath.Join(folder, "serf")
 	err := runTool(ctx, ".", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin, "github.com/hashicorp/serf/cmd/serf")
 	start := func(want setup) (system, error) { return startSerf(ctx, bin, filepath.Join(folder, rand.Text()), want) }
-	return &program{"Serf", start, measureSize(bin)}, err
+	return &program{"Serf", bin, start, measureSize(bin)}, err
 }
 
 // buildCommit builds a commit of this repository in folder, with the Makefile of that commit.

@@ -29,11 +29,12 @@ const (
 	maxPacketsInFlight = 1024
 )
 
-// condition describes the faults of all links between hosts.
+// condition describes the faults of a cluster and its links.
 type condition struct {
 	name         string
 	loss         float64 // share of the IP packets that is lost, in each direction
 	isUDPBlocked bool
+	hasSlowHost  bool // see slowDown
 	isSplit      bool // each half of the hosts reaches only itself
 }
 
@@ -46,6 +47,7 @@ type router struct {
 	hosts     []*lab.Namespace
 	devices   []*os.File // by port
 	condition atomic.Pointer[condition]
+	sentBytes atomic.Int64 // IP bytes that hosts have sent to each other
 	tasks     sync.WaitGroup
 }
 
@@ -75,7 +77,10 @@ func startRouter(ctx context.Context, subnet int) (_ *router, err error) {
 
 // address returns the address of a port. It is not private, so that secgossip selects its profile internet.
 func (r *router) address(port int) netip.Addr {
-	return netip.AddrFrom4([4]byte{203, 0, 113, byte(r.subnet*subnetSize + 1 + port)})
+	number := r.subnet*subnetSize + 1 + port
+	address := [][4]byte{{203, 0, 113}, {198, 51, 100}}[number/256]
+	address[3] = byte(number)
+	return netip.AddrFrom4(address)
 }
 
 // placeAgent returns the wrapper command and the listen addresses for the agent of a host.
@@ -151,6 +156,7 @@ func (r *router) forwardPackets(from int) {
 		}
 		arrival := time.Now()
 		if from != farHosts && to != farHosts {
+			r.sentBytes.Add(int64(size))
 			if r.condition.Load().dropsPacket(from, to, packet[protocolOffset] == unix.IPPROTO_UDP) {
 				continue
 			}
