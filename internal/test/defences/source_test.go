@@ -41,12 +41,12 @@ func TestRemovalsFitTheSource(t *testing.T) {
 	}
 }
 
-// readEvidence returns the names of the tests that docs/evidence_test.go lists for each threat id.
+// readEvidence returns the names of the tests that internal/test/docs/evidence_test.go lists for each threat id.
 func readEvidence(t *testing.T) map[string][]string {
 	t.Helper()
 	entry, name := regexp.MustCompile(`(?ms)^\t"([A-Z]\d\d)": (.*?),$`), regexp.MustCompile(`\w+`)
 	evidence := make(map[string][]string)
-	for _, match := range entry.FindAllStringSubmatch(readFile(t, "docs/evidence_test.go"), -1) {
+	for _, match := range entry.FindAllStringSubmatch(readFile(t, "internal/test/docs/evidence_test.go"), -1) {
 		evidence[match[1]] = name.FindAllString(match[2], -1)
 	}
 	return evidence

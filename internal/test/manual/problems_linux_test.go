@@ -20,7 +20,7 @@ type fault struct {
 }
 
 // `status` on another host reports each fault, and the warning disappears after the repair.
-// docs/symptoms_test.go names the tests of other faults.
+// internal/test/docs/symptoms_test.go names the tests of other faults.
 func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h.runQuickStart(t)

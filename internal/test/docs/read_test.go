@@ -18,6 +18,14 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
+// TestMain makes all paths of these tests relative to the manual.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../../../docs"); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
 var compare, rows, firstColumn = pages.Compare, pages.Rows, pages.FirstColumn
 
 func read(t *testing.T, path string) string {

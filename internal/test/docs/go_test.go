@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// parsePackage returns the documentation of the package in a folder of the module, and the folders of its imports by name.
+// parsePackage returns the documentation of the package in a folder of the module, and the folders of its imports by
+// name.
 func parsePackage(t *testing.T, dir string) (pkg *doc.Package, imports map[string]string) {
 	t.Helper()
 	names, _ := filepath.Glob(filepath.Join("..", dir, "*.go"))
