@@ -22,7 +22,7 @@ var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```\n|^## ([^\n]+)\n")
 // stepsOf returns the command blocks of a page that name hosts.
 func stepsOf(t *testing.T, page string) (steps []step) {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join("../../..", page))
+	content, err := os.ReadFile(filepath.Join("../../../..", page))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 // runWorkflow runs the steps of the GitHub Actions example on the host ci. It installs the program from a
 // local archive.
 func (h hosts) runWorkflow(t *testing.T) {
-	content, err := os.ReadFile("../../../packaging/github-deploy.yaml")
+	content, err := os.ReadFile("../../../../packaging/github-deploy.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func (h hosts) runWorkflow(t *testing.T) {
 // bootCloud applies the example user data to a host, as cloud-init would at the first boot. It returns the name of
 // the node.
 func (h hosts) bootCloud(t *testing.T, m *machine.Machine) string {
-	const file = "../../../packaging/cloud-init.yaml"
+	const file = "../../../../packaging/cloud-init.yaml"
 	content, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func (h hosts) bootCloud(t *testing.T, m *machine.Machine) string {
 // blockAfter returns the first code block after text in docs/guides/recipes.md.
 func blockAfter(t testing.TB, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/recipes.md")
+	page, err := os.ReadFile("../../../../docs/guides/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

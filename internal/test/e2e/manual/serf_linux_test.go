@@ -33,7 +33,7 @@ var serfHandlers = map[string]string{
 func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2")
 	genuine := filepath.Join(t.TempDir(), "serf")
-	build := exec.CommandContext(t.Context(), "go", "-C", "../../../compat", "build", "-buildvcs=false", "-o", genuine, "github.com/hashicorp/serf/cmd/serf")
+	build := exec.CommandContext(t.Context(), "go", "-C", "../../../../compat", "build", "-buildvcs=false", "-o", genuine, "github.com/hashicorp/serf/cmd/serf")
 	if said, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, said)
 	}

@@ -17,7 +17,7 @@ func testAlerts(t *testing.T, tests string) {
 	if err != nil {
 		missing.Skipf(t, "%v", err)
 	}
-	alerts, err := filepath.Abs("../../../packaging/monitoring/alerts.yml")
+	alerts, err := filepath.Abs("../../../../packaging/monitoring/alerts.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

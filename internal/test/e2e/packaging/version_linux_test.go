@@ -10,7 +10,7 @@ import (
 )
 
 func TestVersionHasTheTimeOfTheCommitUntilTheRelease(t *testing.T) {
-	makefile, err := filepath.Abs("../../../Makefile")
+	makefile, err := filepath.Abs("../../../../Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 	network, err := lab.NewNetwork(t.Context())
 	must(err)
 	t.Cleanup(func() { network.Remove() })
-	unit, err := os.ReadFile("../../../packaging/secgossip.service")
+	unit, err := os.ReadFile("../../../../packaging/secgossip.service")
 	must(err)
 	all := make(hosts)
 	for _, name := range names {

@@ -46,7 +46,7 @@ func newController(t *testing.T, hosts []*machine.Machine) controller {
 func (c controller) play(t *testing.T, args ...string) string {
 	t.Helper()
 	folder := string(c)
-	args = append(args, "-i", folder+"/hosts", "-e", "settings="+folder+"/etc", "../../../packaging/ansible.yaml")
+	args = append(args, "-i", folder+"/hosts", "-e", "settings="+folder+"/etc", "../../../../packaging/ansible.yaml")
 	play := exec.CommandContext(t.Context(), "ansible-playbook", args...)
 	play.Env = []string{
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + folder, "LANG=C.UTF-8",

@@ -1,0 +1,116 @@
+##@ Single checks
+
+FUZZTIME ?= 10s
+
+# The modules that are checked for tidiness. tools/buf is not: to check it takes
+# half a gigabyte of modules, and nothing but `make generate` uses it.
+MODULES := $(dir $(wildcard go.mod */go.mod))
+
+# The modules that contain code, for go vet and staticcheck.
+LINTED := . bench compat tools/package
+
+# `go test -list` prints the targets of a package and then a line with its name.
+.PHONY: fuzz
+fuzz: ## Fuzz every parser for FUZZTIME each (default 10s)
+	@set -e; \
+	list=$$($(TEST) -list '^Fuzz' ./...); \
+	targets=$$(echo "$$list" | awk '/^Fuzz/ { found[n++] = $$1 } \
+		/^ok/ { for (i = 0; i < n; i++) print $$2, found[i]; n = 0 }'); \
+	test -n "$$targets" || { echo "no fuzz targets found"; exit 1; }; \
+	echo "$$targets" | while read -r package target; do \
+		echo "fuzzing $$target of $$package for $(FUZZTIME)"; \
+		$(TEST) -timeout 0 -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 50x "$$package"; \
+	done
+
+# It compiles a changed copy of one package for each threat in docs/internals/threats.md.
+# Some threats alone: make defences IDS='N02 C04'
+.PHONY: defences
+defences: ## Remove each defence from a copy, and show that a test fails
+	$(GO) test -count 1 -timeout 2h -v -run '^TestEachRemoval' ./internal/test/defences -ids '$(or $(IDS),all)'
+
+# $(call tests,FILES) is a pattern for the tests in these files.
+tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
+
+# Each package with tests of real agents would link the programs again. These targets link them once.
+agents compat privileged: export LAB_PROGRAMS := $(CURDIR)/bin/lab
+
+.PHONY: lab-programs
+lab-programs:
+	@$(call build,bin/lab)
+
+.PHONY: fmt
+fmt: ## All files are formatted
+	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; }
+
+.PHONY: vet
+vet: ## go vet finds nothing
+	set -e; for module in $(LINTED); do (cd $$module && $(GO) vet ./...); done
+
+.PHONY: lint
+lint: ## staticcheck finds nothing
+	set -e; staticcheck=$$($(GO) tool -n -modfile=tools/go.mod staticcheck); \
+	for module in $(LINTED); do (cd $$module && "$$staticcheck" ./...); done
+
+.PHONY: imports
+imports: ## The source tree keeps to its layout
+	$(GO) test ./internal/test/arch
+
+.PHONY: tidy
+tidy: ## go.mod and go.sum say what the code needs, and the cache is genuine
+	@set -e; for module in $(MODULES); do \
+		echo "$(GO) mod tidy -diff in $$module"; \
+		(cd "$$module" && $(GO) mod tidy -diff); \
+	done
+	$(GO) mod verify
+
+# Cryptography goes without the detector, but what calls it does not: with it, verifying a
+# signature takes 300 µs instead of 43, two fifths of what a cluster in virtual time costs,
+# and opening a file with a passphrase ten times as long.
+UNWATCHED := $(foreach package,crypto/internal/fips140 golang.org/x/crypto,-gcflags=$(package)/...=-race=false)
+
+# The scripts that also run as root and with the race detector. `make agents` runs all scripts.
+MAIN_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
+
+# CONCURRENT lists the packages whose code or tests start goroutines. It omits test tools, packages that `races` names
+# itself, and packages whose tests mostly wait for processes, passphrases or a browser.
+CONCURRENT = $(filter-out ./secgossip ./cmd/secgossip ./bench ./compat ./tools/% ./internal/test/% %/sandbox %/systemd \
+	./internal/identity/homedir ./cmd/secgossip/internal/ui, \
+	$(shell grep -rlE '^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc' --include='*.go' . | xargs dirname | sort -u))
+paren := (
+
+# By default, the detector delays the exit of each process by a second.
+export GORACE := atexit_sleep_ms=0
+
+RACE = CGO_ENABLED=1 $(TEST) -race $(UNWATCHED)
+
+# The detector makes a cluster five times slower, so it runs the short tests of these files, which use all parts of a
+# node.
+RACE_FILES := cluster events events_payload queries rotation values notices members
+
+.PHONY: race
+race: ## A cluster and a real agent pass with the race detector
+	@$(RACE) -short -run '$(call tests,secgossip/cluster_test.go)' $(TESTFLAGS) ./secgossip
+	$(RACE) -run 'Scripts/^(story|values)$$' $(TESTFLAGS) ./cmd/secgossip
+
+.PHONY: races
+races: ## Packages that start goroutines pass with the race detector
+	$(RACE) $(TESTFLAGS) $(CONCURRENT)
+	@$(RACE) -short -run '$(call tests,$(RACE_FILES:%=secgossip/%_test.go))' $(TESTFLAGS) ./secgossip
+	$(RACE) -short $(TESTFLAGS) ./cmd/secgossip
+	$(RACE) -run 'Scripts/^($(MAIN_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+
+.PHONY: clusters
+clusters: export GOGC := 400
+clusters: ## All tests of clusters in virtual time pass
+	$(TEST) $(TESTFLAGS) ./secgossip
+
+# These tests mostly wait, so more packages than processors run at once. The slowest packages are the first.
+.PHONY: agents
+agents: lab-programs ## All other tests pass, also those of real agents
+	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip ./internal/test/e2e/releases \
+		./internal/test/e2e/... $(filter-out %/secgossip,$(shell $(GO) list ./...))
+
+# It builds Serf's program too. It is a module of its own, as bench is.
+.PHONY: compat
+compat: lab-programs ## Clients written for Serf work
+	cd compat && $(GO) test -count 1 $(TESTFLAGS) ./...

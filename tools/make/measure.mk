@@ -1,0 +1,39 @@
+##@ To measure it
+
+BENCHFLAGS ?= -benchmem
+# The number of nodes in the largest cluster of `make figures`.
+CROWD ?= 500
+
+.PHONY: bench
+bench: ## Run all benchmarks
+	$(GO) test -run '^$$' -bench . $(BENCHFLAGS) ./...
+
+# Choose one with, say, BENCHFLAGS='-bench Flood'. The flag that comes last counts.
+.PHONY: siege
+siege: ## Measure real agents under attack (also in bench)
+	$(GO) test -run '^$$' -bench . -benchtime 1x $(BENCHFLAGS) ./internal/test/e2e/siege
+
+.PHONY: rotations
+rotations: ## Measure rotations of 3, 30 and 100 real agents (also in bench)
+	$(GO) test -run '^$$' -bench . -benchtime 1x $(BENCHFLAGS) ./internal/test/e2e/rotations
+
+# Up to 300 nodes take some five minutes of a processor, up to 500 twenty, and a thousand more than
+# an hour and 15 GB: make figures CROWD=1000
+# Each node syncs its files to disk. Where that is slow, have them in memory: TMPDIR=/dev/shm
+.PHONY: figures
+figures: ## Measure a node in clusters of 3 to 500, in virtual time
+	GOMEMLIMIT=14GiB $(GO) test -timeout 6h -run '^Test(Far)?Figures$$' -v ./secgossip -figures -crowd $(CROWD)
+
+# It builds Serf's program too, and takes an hour. PARTS selects single parts, and FORMER adds a commit to the
+# comparison: make versus PARTS=day FORMER=HEAD~1
+# The program gets the version of a release, because a development build also asks members for their versions.
+.PHONY: versus
+versus: VERSION := $(RELEASE)
+versus: BIN := bin/versus
+versus: build ## Compare with Serf, on slow and lossy links and on loopback
+	cd bench && $(GO) run . -bin ../$(BIN)/secgossip $(if $(PARTS),-parts $(PARTS)) $(if $(FORMER),-former $(FORMER))
+
+# It needs Chromium. The page uses the font Inter if it is installed: apt-get install chromium fonts-inter
+.PHONY: picture
+picture: build ## Take the picture docs/ui.png of real agents again
+	$(GO) run ./internal/test/picture -bin bin/secgossip -out docs/ui.png

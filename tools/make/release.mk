@@ -1,0 +1,119 @@
+##@ To release it
+
+# The packages that other programs may import.
+PUBLIC := secgossip secgossiptest client handler home keyring pki rpcauth
+
+# The other platforms for which the program must compile. Only Linux has the handler sandbox.
+PLATFORMS := linux/arm64 linux/arm darwin/arm64 freebsd/amd64 windows/amd64
+
+# The processors that packages are made for, and that of this machine.
+ARCHITECTURES := amd64 arm64
+OWN = $(shell $(GO) env GOARCH)
+# The platforms that get an archive with the client.
+CLIENTS := darwin/arm64 darwin/amd64 windows/amd64
+
+# Builds the program without the shim, as in $(call client,windows/amd64,FILE). The platform may be a shell variable.
+client = GOOS=$$(dirname $(1)) GOARCH=$$(basename $(1)) \
+	$(GO) build -ldflags '-s -w -buildid= -X main.version=$(VERSION)' -o "$(2)" ./cmd/secgossip
+
+.PHONY: package
+package: build ## Make Linux packages and clients for macOS and Windows, in bin/packages
+	@set -e; rm -rf bin/packages; for arch in $(ARCHITECTURES); do (export GOOS=linux GOARCH=$$arch; $(call build,bin/$$arch)); done
+	@set -e; for platform in $(CLIENTS); do $(call client,$$platform,bin/$$platform/secgossip); done
+	@cd tools/package && $(GO) run . -version $(VERSION) -date $(DATE) -out ../../bin/packages \
+		-runs ../../bin/secgossip $(patsubst %,../../bin/%/secgossip,$(ARCHITECTURES) $(CLIENTS))
+
+# It needs QEMU and apt, and takes some minutes for each kernel. One alone:
+# make kernels KERNELS=12
+.PHONY: kernels
+kernels: ## Run demo and escape tests on the kernels of Debian 11, 12 and 13
+	$(GO) run ./internal/test/kernels $(KERNELS)
+
+# What a release offers to programs, every later one does too: go vet holds the Go
+# packages to that, and a test the RPC.
+.PHONY: api
+api: ## Record the exported API and the RPC, as a part of each release
+	@set -e; mkdir -p bin; for package in $(PUBLIC); do \
+		$(GO) run ./internal/test/apirecord $$($(GO) list ./$$package) > bin/api_test.go; \
+		mv bin/api_test.go $$package/api_test.go; \
+	done
+	$(GO) test -count 1 ./api/secgossip/v1 -record
+
+RELEASE_PARTS := stories seeds races secretmemory container fuzz manual installed wine platforms reproducible defences
+
+# With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
+# Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.
+# To repeat single parts: make release-check RELEASE_PARTS='manual fuzz'
+.PHONY: release-check
+release-check: ## Run the slow checks as root, before a release
+	@mkdir -p bin && : >bin/release-check.txt
+	@for part in $(RELEASE_PARTS); do \
+		begin=$$(date +%s); result=passed; machine=complete; \
+		if [ $$part = container ]; then machine=; fi; \
+		if [ $$part = wine ] && ! command -v wine >/dev/null; then result='skipped, because Wine is not installed'; \
+		elif ! TEST_MACHINE=$$machine $(MAKE) --no-print-directory $$part FUZZTIME=2000x; then result=FAILED; fi; \
+		echo "$$part: $$result ($$(($$(date +%s) - begin)) s)" >>bin/release-check.txt; \
+	done
+	@cat bin/release-check.txt
+	@$(if $(filter seeds,$(RELEASE_PARTS)),! grep -A 1 '^FAIL:' $(SEEDS_LOG) || \
+		echo 'Judge these seeds by "Failed seeds" in CONTRIBUTING.md. Do not draw new seeds.')
+	@test "$$(grep -vc FAILED bin/release-check.txt)" = $(words $(RELEASE_PARTS))
+	@echo "release-check passed"
+
+.PHONY: search stories seeds
+search: stories seeds
+
+stories:
+	@$(MAKE) --no-print-directory simulate SIM=-all
+	bin/sim/simulator -seeds 1-100 -replay
+
+SEEDS_LOG := bin/seeds.txt
+
+seeds:
+	@mkdir -p bin; echo "searching 1,000 new seeds; $(SEEDS_LOG) gets the output"
+	@$(MAKE) --no-print-directory simulate SIM='-new 1000' >$(SEEDS_LOG) 2>&1
+
+# VULNDB may name a local copy of the database, as in VULNDB=file:///srv/vulndb.
+SCANNED := ./cmd/... $(PUBLIC:%=./%/...)
+
+.PHONY: vulnerabilities
+vulnerabilities: ## govulncheck finds nothing in the product or this Go; needs the internet
+	$(GO) tool -modfile=tools/go.mod govulncheck $(VULNDB:%=-db %) $(SCANNED)
+
+# The experiment does not go with the race detector. With it the standard library is
+# compiled once more. The last line builds the program with it, too.
+.PHONY: secretmemory
+secretmemory: export GOEXPERIMENT := runtimesecret
+secretmemory: ## A build that has the runtime erase secrets works, and they are erased
+	$(GO) test -vet=all ./keyring ./secgossip/internal/seal
+	$(GO) test -run Memory ./internal/test/e2e/rotations
+
+# Not optimised, which saves time: nobody runs these.
+.PHONY: platforms
+platforms: ## The program compiles on every platform
+	@set -e; for platform in $(PLATFORMS); do \
+		echo "go build for $$platform"; \
+		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(GO) build -gcflags 'all=-N -l -dwarf=false' -o /dev/null ./cmd/...; \
+	done
+
+.PHONY: wine
+wine: ## The Windows client works under Wine, with real agents
+	@set -e; if ! command -v wine >/dev/null; then echo "make wine: skipped, because Wine is not installed"; exit; fi; \
+	$(call client,windows/amd64,bin/wine/secgossip.exe); \
+	GOOS=windows GOARCH=amd64 $(GO) test -c -o bin/wine/disk.test.exe ./internal/host/disk; \
+	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/e2e/wine -programs "$(CURDIR)/bin/wine"
+
+# The second build has its own copy of the tree and its own, empty, build cache:
+# with a shared one it would mostly compare the first build with itself.
+.PHONY: reproducible
+reproducible: ## Two builds from two folders are the same bytes, and so are packages
+	@set -e; there=$$(mktemp -d); trap 'rm -rf "$$there"' EXIT; \
+	mkdir "$$there/copy"; \
+	tar -cf - --exclude=./.git --exclude=./bin . | tar -xf - -C "$$there/copy"; \
+	$(call build,$$there/one); \
+	(cd "$$there/copy" && export GOCACHE="$$there/cache" && $(call build,$$there/two)); \
+	sha256sum "$$there"/one/* "$$there"/two/*; \
+	diff -r "$$there/one" "$$there/two"; \
+	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=; \
+	(cd "$$there/copy" && umask 077 && $(MAKE) --no-print-directory package VERSION=$(VERSION) ARCHITECTURES=$(OWN) CLIENTS=) >"$$there/log"; \
+	cmp bin/packages/SHA256SUMS "$$there/copy/bin/packages/SHA256SUMS" && echo "two builds, one hash"

@@ -1,0 +1,51 @@
+##@ Checks that need root
+
+# Root runs all tests of the packages that create hosts, sandboxes or mounts. The slowest package is the first.
+# Elsewhere, root runs the test files that mention the user. In the scripts, an agent of root gives up privileges that
+# an ordinary user never has.
+ROOT_PACKAGES := ./internal/test/e2e/field ./internal/test/lab ./internal/host/systemd ./handler \
+	./handler/internal/sandbox ./internal/host/disk
+ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/e2e/manual ./internal/test/e2e/packaging), \
+	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
+ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
+
+# The tests of ROOT_PACKAGES mostly wait, so the other tests run meanwhile.
+.PHONY: privileged
+privileged: lab-programs ## Run the tests that need root
+	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
+	@$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $(ROOT_PACKAGES) & packages=$$!; \
+	$(MAKE) --no-print-directory privileged-others || failed=yes; \
+	wait $$packages && test -z "$$failed"
+
+.PHONY: privileged-others
+privileged-others: enter
+	$(CONTAINED) $(TEST) -short -count=1 ./handler/internal/sandbox
+	$(CONTAINED) -landlock=false $(GO) run ./internal/test/demo -bin bin/lab/secgossip
+	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
+	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+	$(TEST) -run 'ThreeHostsDeploy|LaptopRuns' $(TESTFLAGS) ./internal/test/e2e/manual
+	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
+
+# CONTAINED runs a command with Docker's default capabilities, a similar seccomp filter, and no cgroups or network.
+CONTAINED = unshare --pid --net --fork --mount-proc sh -ec \
+	'ip link set lo up; mount -t tmpfs -o ro none /sys/fs/cgroup; setsid -w bin/enter "$$@"; exit' -
+
+.PHONY: enter
+enter:
+	$(GO) mod download
+	$(GO) build -o bin/enter ./internal/test/container/enter
+
+.PHONY: container
+container: enter ## The demo and the short tests pass in a container; needs root
+	$(CONTAINED) $(MAKE) demo test TESTFLAGS=-count=1
+	$(CONTAINED) -landlock=false $(MAKE) demo test TESTFLAGS=-count=1
+
+.PHONY: manual
+manual: ## The commands of the manual work on hosts with systemd; needs root
+	$(TEST) -parallel 4 $(TESTFLAGS) ./internal/test/e2e/manual
+
+# It makes each host from packages that are installed here, without a download.
+.PHONY: installed
+installed: ## Packages make a bare host a member, in a minute
+	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
+	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages
