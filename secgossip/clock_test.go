@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -287,4 +290,192 @@ func skewedNow(ahead time.Duration) time.Time {
 	since1885 := wrong.Unix() - time.Date(1885, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
 	fields.wall, fields.ext = hasMonotonic|uint64(since1885)<<secondsShift|uint64(wrong.Nanosecond()), now.UnixNano()
 	return wrong
+}
+
+// A host resumes in another network, and its clock is 400 days ahead for a minute. By that clock its
+// certificate has expired, so the node cannot sign a record with its new address until later.
+func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, d := c.host("a"), c.host("d")
+		has := addresses(d.addr.Addr().String())
+		d.bindWithAddresses("0.0.0.0:7946", has)
+		ahead, _ := d.skewClock()
+		a.start()
+		d.start().join(a)
+		c.settle()
+		ahead.Store(int64(400 * 24 * time.Hour))
+		second := netip.MustParseAddr("198.51.100.1")
+		has.Store(&[]netip.Addr{d.addr.Addr(), second})
+		time.Sleep(time.Minute)
+		ahead.Store(0)
+		time.Sleep(5 * time.Minute)
+		if rotation := c.rotate(a); len(rotation.Missing) > 0 {
+			t.Errorf("with the clock right again %q did not follow a rotation", rotation.Missing)
+		}
+		a.wantStatuses(t, "a alive, d alive")
+		if told := a.node.roster.Get("d").Record.Endpoints; !slices.Contains(told, netip.AddrPortFrom(second, 7946)) {
+			t.Errorf("a has d at %v, want %v too", told, second)
+		}
+	})
+}
+
+// The clock of a host was ahead and is corrected. After a restart, its records have lower sequence numbers
+// than before. Members must not conclude that two hosts share one identity.
+func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		all := c.startHosts(5)
+		d := c.host("d")
+		ahead, _ := d.skewClock()
+		for _, wrong := range []time.Duration{0, time.Hour, 0, 0} {
+			d.start().join(all[1])
+			ahead.Store(int64(wrong))
+			for range 60 {
+				time.Sleep(time.Second)
+				for _, h := range append(all, d) {
+					if got := h.node.Info()["problems"]; hasKey(got, "two hosts run") {
+						t.Fatalf("%s reports %q", h.name, got)
+					}
+				}
+			}
+			_ = d.node.LeaveToReturn()
+			d.stop()
+			ahead.Store(0)
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+// While a host's clock is ahead, its events appear expired. It must still serve them to other members after
+// the correction.
+func TestEventsSurviveAClockThatWasBrieflyAhead(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		ahead, _ := a.skewClock()
+		a.start()
+		b.start().join(a)
+		c.settle()
+		b.crash()
+		time.Sleep(30 * time.Second)
+		deployer := c.client("deployer", "event:*")
+		payload := testPayload(1, 2000)
+		if err := deployer.fireLarge(a, "deploy", payload); err != nil {
+			t.Fatal(err)
+		}
+		if err := deployer.fire(a, "deploy", "small"); err != nil {
+			t.Fatal(err)
+		}
+		ahead.Store(int64(2 * time.Hour))
+		time.Sleep(time.Minute)
+		ahead.Store(0)
+		time.Sleep(5 * time.Second)
+		b.start()
+		time.Sleep(30 * time.Second)
+		if got := b.observations.names(); !slices.Contains(got, "deploy:small") || !slices.Contains(got, "deploy:"+string(payload)) {
+			t.Errorf("b got %d events, want two", len(got))
+		}
+	})
+}
+
+// A host boots with a clock that is 100 days ahead, so all other certificates appear expired. The other hosts
+// have lost their state and do not contact it. It must still find each of them.
+func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.host("a"), c.host("b"), c.host("d")
+		c.issueFor(a, "a", 300*24*time.Hour)
+		a.start()
+		b.start().join(a)
+		d.start().join(a)
+		c.settle()
+		for _, h := range []*host{a, b, d} {
+			_ = h.node.LeaveToReturn()
+			h.stop()
+		}
+		ahead, _ := a.skewClock()
+		ahead.Store(int64(100 * 24 * time.Hour))
+		a.start()
+		time.Sleep(30 * time.Second)
+		ahead.Store(0)
+		for _, h := range []*host{b, d} {
+			if err := os.Remove(filepath.Join(h.state, members.RecordsFile)); err != nil {
+				t.Fatal(err)
+			}
+			h.start()
+		}
+		time.Sleep(3 * time.Minute)
+		for _, h := range []*host{a, b, d} {
+			h.wantStatuses(t, "a alive, b alive, d alive")
+		}
+	})
+}
+
+func TestRestartWithAClockThatWasSetBackIsNoCopy(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		ahead, _ := b.skewClock()
+		a.start()
+		b.start().join(a)
+		time.Sleep(time.Minute)
+		b.node.localRecord.Refute(0) // as for a renewal
+		time.Sleep(5 * time.Second)
+		b.stop()
+		ahead.Store(int64(-11 * time.Second))
+		b.start()
+		time.Sleep(30 * time.Second)
+		if got := strings.Join(append(a.problemTexts(), b.problemTexts()...), "; "); strings.Contains(got, "two hosts") {
+			t.Errorf("got %q, want no copy", got)
+		}
+	})
+}
+
+// The clock of d is behind, as after a resume from a snapshot, and is then corrected. An attacker has recorded the
+// earlier packets. The node must replace its traffic keys, and the cluster must notice nothing else.
+func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		all := c.startHosts(5)
+		a, d := all[0], c.host("d")
+		var isCorrected atomic.Bool
+		d.settings = func(config *Config) {
+			config.now = func() time.Time {
+				if isCorrected.Load() {
+					return skewedNow(0)
+				}
+				return skewedNow(-time.Minute)
+			}
+		}
+		all = append(all, d.start().join(a))
+		operator := c.client("operator", "admin")
+		fired := operator.fireTicks(d, nil, 3, time.Second)
+		before := d.node.localRecord.Boot()
+		time.Sleep(20 * time.Second) // a host that no member has dialled asks for one packet by TCP, to test its port
+		carried := make(map[*host]uint64)
+		for _, h := range all {
+			carried[h] = h.node.transport.Counters()["packets_carried"]
+		}
+
+		isCorrected.Store(true)
+		fired = operator.fireTicks(d, fired, 5, 300*time.Millisecond)
+		fired = operator.fireTicks(a, fired, 5, 300*time.Millisecond)
+		time.Sleep(20 * time.Second)
+
+		after := d.node.localRecord.Boot()
+		if after == before {
+			t.Fatalf("the boot nonce is still %x, want another", before)
+		}
+		for _, h := range all {
+			if got := h.node.roster.Get("d").Record.Boot; got != after {
+				t.Errorf("%s has the boot nonce %x of d, want %x", h.name, got, after)
+			}
+			if got := slices.Sorted(slices.Values(h.observations.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {
+				t.Errorf("%s has the events %q, want %q", h.name, got, fired)
+			}
+			if failures, problems := h.failures(), h.node.ListProblems(); failures != "" || len(problems) > 0 {
+				t.Errorf("%s has the failures %q and the problems %v, want none", h.name, failures, problems)
+			}
+			if got := h.node.transport.Counters()["packets_carried"] - carried[h]; got != 0 {
+				t.Errorf("%s has sent %d packets by TCP, want none: UDP must work with the new keys", h.name, got)
+			}
+		}
+	})
 }
