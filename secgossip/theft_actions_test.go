@@ -330,7 +330,7 @@ func (w *theftWorld) askForKeys(at *actor) {
 	}
 }
 
-// This file has the actions of TestRandomThefts in which the attacker has the key of the listed host L. The attacker
+// In the following actions, the attacker has the key of the listed host L. The attacker
 // signs L again with an ended key: the stolen issuing key, that of the retired keeper T, or a replaced root key.
 
 // endedKeyFacts holds the history of L.

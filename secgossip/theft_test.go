@@ -248,7 +248,7 @@ func (w *theftWorld) checkAgreement() string {
 	return w.checkSafety()
 }
 
-// This file has the cluster of TestRandomThefts. Four real nodes run, and they reach each other only when an action lets
+// The cluster of TestRandomThefts has four real nodes. They reach each other only when an action lets
 // two of them meet.
 
 // actorSet is a set of nodes. A node is a name with a signing key.

@@ -217,7 +217,7 @@ func (e *env) askWitnesses(
 	}
 	witnessed = make(map[string][]audit.Head)
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
-		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.Timeout, builtinTimeout),
+		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.Timeout, session.BuiltinTimeout),
 	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {

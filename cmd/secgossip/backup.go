@@ -8,13 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newBackupCmd(e *env) *cobra.Command {
-	var passphrase newPassphraseFlags
+	var passphrase prompt.NewSource
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "backup FILE",
@@ -27,10 +28,10 @@ func newBackupCmd(e *env) *cobra.Command {
 				return problem.New(fmt.Errorf("%s: %w", out, os.ErrExist),
 					"a backup is never overwritten: name another file")
 			}
-			if err := passphrase.checkFlags(home); err != nil {
+			if err := passphrase.CheckFlags(home); err != nil {
 				return err
 			}
-			if home.HasRoot() && passphrase.fileToCreate != "" {
+			if home.HasRoot() && passphrase.FileToCreate != "" {
 				return problem.New(
 					fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", session.ErrUsage),
 					"replace --create-passphrase-file with --passphrase-file")
@@ -42,9 +43,9 @@ func newBackupCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if home.HasRoot() {
-				order.Passphrase, err = e.passphrase(ctx, passphrase.file, "Passphrase of the root key: ")
+				order.Passphrase, err = e.prompter.ReadPassphrase(ctx, passphrase.File, "Passphrase of the root key: ")
 			} else {
-				order.Passphrase, err = e.obtainNewPassphrase(ctx, passphrase, "Passphrase for the backup: ")
+				order.Passphrase, err = e.prompter.ObtainNewPassphrase(ctx, passphrase, "Passphrase for the backup: ")
 			}
 			if err != nil {
 				return err
@@ -73,6 +74,7 @@ func newBackupCmd(e *env) *cobra.Command {
 		}),
 	}
 	unlockFlags(cmd, &unlock)
-	passphrase.addFlags(cmd.Flags(), "passphrase-file", "read the passphrase from `FILE`, - for stdin (default: ask)")
+	addNewPassphraseFlags(cmd.Flags(), &passphrase, "passphrase-file",
+		"read the passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }

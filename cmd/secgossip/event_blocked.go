@@ -11,16 +11,38 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // blockedPollInterval is how often `event --wait=done` looks for handlers that cannot run.
 const blockedPollInterval = time.Second
 
-// reportBlockedHandlers prints why handlers cannot run on the hosts that have an event but no result, until stop
-// is called. It prints nothing if the client may not list problems, so that the agent logs no refusals.
+// awaitedStates lists the states of a host that has an event but no result.
+var awaitedStates = []verdict.State{verdict.Received, verdict.Running, verdict.Failing, verdict.Blocked}
+
+// awaitedHosts is the set of live hosts in awaitedStates. It is safe for concurrent use.
+type awaitedHosts struct {
+	mu    sync.Mutex
+	names map[string]bool
+}
+
+func (a *awaitedHosts) setAwaited(node string, isAwaited bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.names[node] = isAwaited
+}
+
+func (a *awaitedHosts) isAwaited(node string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.names[node]
+}
+
+// reportBlockedHandlers prints why handlers cannot run on awaited hosts, until stop is called. It prints nothing if the
+// client may not list problems, so that the agent logs no refusals.
 func (e *env) reportBlockedHandlers(
-	ctx context.Context, s *session.Session, wait eventWait, progress *term.Progress,
+	ctx context.Context, s *session.Session, wait eventWait, progress *term.Progress, hosts *awaitedHosts,
 ) (stop func()) {
 	if !wait.isForHandlers || !s.IsGranted(rpcauth.MembersRead) {
 		return func() {}
@@ -31,8 +53,7 @@ func (e *env) reportBlockedHandlers(
 		isPrinted := make(map[string]bool)
 		for retry.Sleep(ctx, blockedPollInterval) {
 			for _, p := range cluster.ListDegradedHandlerProblems(ctx, s) {
-				isAwaited := func(node string) bool { return progress.HasState(term.SafeText(node), "has it") }
-				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), isAwaited) {
+				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), hosts.isAwaited) {
 					isPrinted[p.GetWhat()] = true
 					next := e.localizeHint(problem.ParseAgentFix(p.GetNext(), p.GetCommands()))
 					progress.ShowNote("secgossip: " + term.SafeText(p.GetWhat()) + "\n  next: " + term.SafeText(next))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
@@ -102,4 +103,12 @@ func (e *env) checkOutputFlag(waits bool, waitFlag string) error {
 		return fmt.Errorf("%w: --output needs %s", session.ErrUsage, waitFlag)
 	}
 	return nil
+}
+
+// addNewPassphraseFlags adds --create-passphrase-file, and the flag fileFlag, which names an existing passphrase file.
+func addNewPassphraseFlags(flags *pflag.FlagSet, source *prompt.NewSource, fileFlag, usage string) {
+	source.FileFlag = fileFlag
+	flags.StringVar(&source.File, fileFlag, "", usage)
+	flags.StringVar(&source.FileToCreate, "create-passphrase-file", "",
+		"like --"+fileFlag+", but first write a random passphrase to `FILE` if it does not exist")
 }

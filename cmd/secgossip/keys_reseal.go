@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
@@ -13,16 +14,16 @@ import (
 func newResealCmd(e *env) *cobra.Command {
 	var from, to homedir.Unlock
 	var machine bool
-	var passphrase newPassphraseFlags
+	var passphrase prompt.NewSource
 	cmd := &cobra.Command{
 		Use:     "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
 		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
-			if err := passphrase.checkFlags(home); err != nil {
+			if err := passphrase.CheckFlags(home); err != nil {
 				return err
 			}
-			to.PassphraseFile = passphrase.path()
+			to.PassphraseFile = passphrase.Path()
 			if err := to.Check(); err != nil || machine == to.Set() {
 				return fmt.Errorf("%w: name one of --to-machine, --to-passphrase-file and --to-identity-file",
 					session.ErrUsage)
@@ -33,7 +34,7 @@ func newResealCmd(e *env) *cobra.Command {
 			}
 			_, stop := untilSignal(cmd.Context()) // block signals, which would leave a new machine key on the disk
 			defer stop()
-			if err := e.createPassphraseFile(passphrase.fileToCreate); err != nil {
+			if err := e.prompter.CreatePassphraseFile(passphrase.FileToCreate); err != nil {
 				return err
 			}
 			with, err := home.Reseal(dir, unlock, to)
@@ -50,7 +51,7 @@ func newResealCmd(e *env) *cobra.Command {
 	unlockFlags(cmd, &from)
 	f := cmd.Flags()
 	f.BoolVar(&machine, "to-machine", false, "encrypt with a new machine key, node/unlock.key")
-	passphrase.addFlags(f, "to-passphrase-file", "encrypt with the passphrase in `FILE`")
+	addNewPassphraseFlags(f, &passphrase, "to-passphrase-file", "encrypt with the passphrase in `FILE`")
 	f.StringVar(&to.IdentityFile, "to-identity-file", "", "encrypt with the age identity in `FILE`")
 	return cmd
 }

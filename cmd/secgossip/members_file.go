@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/sharedfile"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -34,11 +35,11 @@ func (e *env) updateListFile(path, text, then string) error {
 		return nil
 	}
 	if then == "" {
-		return e.replaceFile(path, []byte(text))
+		return sharedfile.Replace(path, []byte(text), e.warn)
 	}
 	if !isPending {
 		switch err := disk.WriteNew(marker, nil, 0o644); {
-		case isFolderUnwritable(err):
+		case sharedfile.IsFolderUnwritable(err):
 			marker = "" // the file itself may be writable
 		case err != nil:
 			return err
@@ -48,7 +49,7 @@ func (e *env) updateListFile(path, text, then string) error {
 			}
 		}
 	}
-	if err := e.replaceFile(path, []byte(text)); err != nil {
+	if err := sharedfile.Replace(path, []byte(text), e.warn); err != nil {
 		return err
 	}
 	command := exec.Command("/bin/sh", "-c", then)
@@ -60,7 +61,7 @@ func (e *env) updateListFile(path, text, then string) error {
 	if isNew {
 		err = os.Remove(path)
 	} else {
-		err = e.replaceFile(path, before)
+		err = sharedfile.Replace(path, before, e.warn)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w; cannot restore %s: %w", then, failure, path, err)

@@ -46,5 +46,5 @@ func checkLifetime(life time.Duration) error {
 
 // rootPassphrase returns a function that reads the passphrase of the root key on demand.
 func (e *env) rootPassphrase(ctx context.Context, file string) homedir.Passphrase {
-	return func() ([]byte, error) { return e.passphrase(ctx, file, "Passphrase of the root key: ") }
+	return func() ([]byte, error) { return e.prompter.ReadPassphrase(ctx, file, "Passphrase of the root key: ") }
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -194,6 +193,3 @@ func (e *env) askWithWarnings(
 	}
 	return missing, s.ExplainStreamEnd(err)
 }
-
-// builtinTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
-const builtinTimeout = 3 * time.Second

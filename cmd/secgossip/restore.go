@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -46,11 +47,12 @@ func newRestoreCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the backup: "); err != nil {
+			if order.Passphrase, err = e.prompter.ReadPassphrase(ctx, passphraseFile,
+				"Passphrase of the backup: "); err != nil {
 				return err
 			}
 			defer clear(order.Passphrase)
-			order.Source = contextReader{ctx, order.Source}
+			order.Source = prompt.CancelableReader(ctx, order.Source)
 			if onlyRoot {
 				return e.restoreRoot(ctx, home, order)
 			}

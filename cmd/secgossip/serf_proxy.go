@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/host/errno"
@@ -93,12 +94,12 @@ func authKey(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	f, err := openSecret("--auth-key-file", file)
+	f, err := prompt.OpenSecret("--auth-key-file", file)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxPassphrase+1))
+	raw, err := io.ReadAll(io.LimitReader(f, prompt.MaxSecretSize+1))
 	if err != nil {
 		return "", err
 	}
@@ -107,9 +108,9 @@ func authKey(file string) (string, error) {
 		return "", fmt.Errorf("%w: --auth-key-file %s: %w", session.ErrUsage, file, err)
 	}
 	key := strings.TrimSpace(string(text))
-	if key == "" || len(raw) > maxPassphrase || strings.Contains(key, "\n") {
+	if key == "" || len(raw) > prompt.MaxSecretSize || strings.Contains(key, "\n") {
 		return "", fmt.Errorf("%w: --auth-key-file %s: want one line, of at most %d bytes",
-			session.ErrUsage, file, maxPassphrase)
+			session.ErrUsage, file, prompt.MaxSecretSize)
 	}
 	return key, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/test/missing"
@@ -35,7 +36,7 @@ func newTerminal(t *testing.T) (terminal, keyboard *os.File) {
 // The shell would read any input that the command leaves unread, and store it in its history.
 func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 	terminal, keyboard := newTerminal(t)
-	e := &env{stdin: terminal, stderr: io.Discard}
+	e := &env{stdin: terminal, stderr: io.Discard, prompter: prompt.Prompter{Stdin: terminal, Stderr: io.Discard}}
 	for what, ask := range map[string]func() error{
 		"invitation": func() error {
 			_, err := e.readInvitationOrPacked()
@@ -45,8 +46,8 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 			return nil
 		},
 		"passphrase": func() error {
-			_, err := e.askPassphrase(t.Context(), "")
-			e.discardTypedInput() // runIn does this after an error
+			_, err := e.prompter.ReadPassphrase(t.Context(), "", "")
+			e.prompter.DiscardTypedInput() // runIn does this after an error
 			return err
 		},
 	} {

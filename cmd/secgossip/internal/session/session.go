@@ -4,6 +4,7 @@ package session
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -76,3 +77,6 @@ func (s *Session) Close() {
 		s.Host.Close()
 	}
 }
+
+// BuiltinTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
+const BuiltinTimeout = 3 * time.Second

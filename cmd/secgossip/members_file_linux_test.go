@@ -16,6 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
+const aclAttribute = "system.posix_acl_access"
+
 // aclWithReader returns the attribute value for the mode 0640 and one additional user who may read.
 func aclWithReader() []byte {
 	const version, noID = 2, 1<<32 - 1

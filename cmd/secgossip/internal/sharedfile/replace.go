@@ -1,4 +1,5 @@
-package main
+// Package sharedfile replaces files that other programs own and read, such as /etc/hosts.
+package sharedfile
 
 import (
 	"errors"
@@ -12,15 +13,15 @@ import (
 	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
-// replaceFile replaces a file atomically, because other programs read it. If the file is a mount point, as /etc/hosts
-// is in a container, or if only the file is writable, replaceFile overwrites the file instead.
-func (e *env) replaceFile(path string, content []byte) error {
+// Replace replaces a file atomically, because other programs read it. If the file is a mount point, as /etc/hosts
+// is in a container, or if only the file is writable, Replace overwrites the file instead.
+func Replace(path string, content []byte, warn func(string, ...any)) error {
 	old, err := os.Lstat(path)
 	if err != nil || !old.Mode().IsRegular() {
-		return e.replaceByRename(path, nil, content)
+		return replaceByRename(path, nil, content, warn)
 	}
-	err = e.replaceByRename(path, old, content)
-	if !errors.Is(err, syscall.EBUSY) && !isFolderUnwritable(err) {
+	err = replaceByRename(path, old, content, warn)
+	if !errors.Is(err, syscall.EBUSY) && !IsFolderUnwritable(err) {
 		return err
 	}
 	file, openErr := os.OpenFile(path, os.O_RDWR, 0)
@@ -30,14 +31,14 @@ func (e *env) replaceFile(path string, content []byte) error {
 	return errors.Join(overwriteFile(file, old, content), file.Close())
 }
 
-// isFolderUnwritable reports whether err means that the caller may not create files in a folder.
-func isFolderUnwritable(err error) bool {
+// IsFolderUnwritable reports whether err means that the caller may not create files in a folder.
+func IsFolderUnwritable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
 // replaceByRename writes a temporary file and renames it to path. If old is not nil, the new file gets the mode, owner,
-// group and extended attributes of the old file. If the caller may not set them, replaceByRename prints a warning.
-func (e *env) replaceByRename(path string, old fs.FileInfo, content []byte) error {
+// group and extended attributes of the old file. If the caller may not set them, replaceByRename calls warn.
+func replaceByRename(path string, old fs.FileInfo, content []byte, warn func(string, ...any)) error {
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err
@@ -56,7 +57,7 @@ func (e *env) replaceByRename(path string, old fs.FileInfo, content []byte) erro
 		return err
 	}
 	if lost != nil {
-		e.warn(fmt.Sprintf("cannot keep the owner, group and attributes of %s: %v", path, lost))
+		warn(fmt.Sprintf("cannot keep the owner, group and attributes of %s: %v", path, lost))
 	}
 	return disk.SyncFolder(filepath.Dir(path))
 }

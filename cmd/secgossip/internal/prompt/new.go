@@ -1,4 +1,4 @@
-package main
+package prompt
 
 import (
 	"cmp"
@@ -11,8 +11,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/spf13/pflag"
-
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -22,39 +20,31 @@ import (
 // randomPassphraseSize is the number of random bytes in a generated passphrase.
 const randomPassphraseSize = 24
 
-// newPassphraseFlags holds the two flags that select the passphrase for a new key or file. If both are empty, the
+// NewSource holds the two flags that select the passphrase for a new key or file. If both are empty, the
 // command asks for the passphrase.
-type newPassphraseFlags struct {
-	fileFlag     string // name of the flag for file
-	file         string
-	fileToCreate string
+type NewSource struct {
+	FileFlag     string // name of the flag for File
+	File         string
+	FileToCreate string
 }
 
-// addFlags adds --create-passphrase-file, and the flag fileFlag, which names an existing passphrase file.
-func (n *newPassphraseFlags) addFlags(flags *pflag.FlagSet, fileFlag, usage string) {
-	n.fileFlag = fileFlag
-	flags.StringVar(&n.file, fileFlag, "", usage)
-	flags.StringVar(&n.fileToCreate, "create-passphrase-file", "",
-		"like --"+fileFlag+", but first write a random passphrase to `FILE` if it does not exist")
-}
+// Path returns the passphrase file, or "" if the command must ask.
+func (n *NewSource) Path() string { return cmp.Or(n.FileToCreate, n.File) }
 
-// path returns the passphrase file, or "" if the command must ask.
-func (n *newPassphraseFlags) path() string { return cmp.Or(n.fileToCreate, n.file) }
-
-// checkFlags returns a usage error if the flags conflict, or if the new file would be in the home. The home and
+// CheckFlags returns a usage error if the flags conflict, or if the new file would be in the home. The home and
 // its backups hold the keys that the passphrase protects.
-func (n *newPassphraseFlags) checkFlags(home homedir.Home) error {
+func (n *NewSource) CheckFlags(home homedir.Home) error {
 	switch {
-	case n.fileToCreate == "":
+	case n.FileToCreate == "":
 		return nil
-	case n.file != "":
-		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", session.ErrUsage, n.fileFlag)
-	case n.fileToCreate == "-":
+	case n.File != "":
+		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", session.ErrUsage, n.FileFlag)
+	case n.FileToCreate == "-":
 		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", session.ErrUsage)
-	case isInFolder(n.fileToCreate, string(home)):
+	case isInFolder(n.FileToCreate, string(home)):
 		return problem.New(
 			fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", session.ErrUsage,
-				n.fileToCreate),
+				n.FileToCreate),
 			"name a file outside {}", string(home))
 	}
 	return nil
@@ -68,20 +58,20 @@ func isInFolder(path, folder string) bool {
 	return errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
 }
 
-// obtainNewPassphrase creates the passphrase file if the flags request that, and then reads the passphrase.
-func (e *env) obtainNewPassphrase(ctx context.Context, from newPassphraseFlags, prompt string) ([]byte, error) {
-	if err := e.createPassphraseFile(from.fileToCreate); err != nil {
+// ObtainNewPassphrase creates the passphrase file if the flags request that, and then reads the passphrase.
+func (p *Prompter) ObtainNewPassphrase(ctx context.Context, from NewSource, question string) ([]byte, error) {
+	if err := p.CreatePassphraseFile(from.FileToCreate); err != nil {
 		return nil, err
 	}
-	return e.readNewPassphrase(ctx, from.path(), prompt)
+	return p.readNewPassphrase(ctx, from.Path(), question)
 }
 
-// createPassphraseFile writes a random passphrase to a new file, unless path is empty. The file is on the disk
+// CreatePassphraseFile writes a random passphrase to a new file, unless path is empty. The file is on the disk
 // before the passphrase encrypts anything.
 //
 // An existing file stays unchanged, because it may hold the only passphrase of a key. It is not an error, so that a
 // failed or interrupted command can be repeated.
-func (e *env) createPassphraseFile(path string) error {
+func (p *Prompter) CreatePassphraseFile(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -91,7 +81,7 @@ func (e *env) createPassphraseFile(path string) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		e.warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
+		p.Warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
 	case err != nil:
 		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
 		return problem.New(fmt.Errorf("%w: cannot create the passphrase file %q: %w", session.ErrUsage, path, cause),

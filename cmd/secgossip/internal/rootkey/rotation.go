@@ -1,0 +1,135 @@
+// Package rootkey replaces the root key of a running cluster. All members first trust both root keys. Then the agent
+// and the home retire the old key.
+package rootkey
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// A Stage is the last step that a rotation has begun.
+type Stage int
+
+// The stages, in chronological order.
+const (
+	Unchanged Stage = iota
+	BothTrusted
+	Replaced
+)
+
+// Rotation holds the state of one replacement of the root key.
+type Rotation struct {
+	KnownNodes   []string // nodes in the agent's state files, even if not seen since its start
+	SkippedNodes []string // the rotation does not wait for these members
+	OnProgress   func(Member)
+	Warn         func(text string, args ...any)
+	Stage        Stage // set by ReplaceRoot
+
+	programs map[string]int // for each possibly older Go program, the number of queries without an answer
+}
+
+// ReplaceRoot moves the cluster to the root key next. It returns all members, and the names of the members that have
+// not completed r.Stage within the timeout of s. It retires the old root key only if no member is missing.
+func (r *Rotation) ReplaceRoot(
+	ctx context.Context, s *session.Session, next *homedir.Succession,
+) ([]Member, []string, error) {
+	deadline := time.Now().Add(s.Timeout)
+	if s.Operator.Trust.IsRootChanging() {
+		r.Stage = BothTrusted
+		members, missing, err := r.awaitStates(ctx, s, next, deadline, stateReady, stateReplaced)
+		if err != nil || len(missing) > 0 {
+			return members, missing, err
+		}
+	}
+	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
+	// hosts would otherwise get no list.
+	list, err := next.RepeatTrustList()
+	if list != nil {
+		_, err = s.TakeTrustList(ctx, &secgossipv1.TakeTrustListRequest{List: list})
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	// An interruption takes effect either before the agent retires the old root key, or after the home has
+	// retired it too.
+	err = next.Finish(func(all [][]byte) error {
+		_, err := s.ReplaceRoot(ctx, &secgossipv1.ReplaceRootRequest{Certificates: all})
+		return err
+	}, time.Now())
+	if err != nil {
+		return nil, nil, err
+	}
+	r.Stage = Replaced
+	return r.awaitStates(ctx, s, next, deadline, stateReplaced)
+}
+
+// awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
+// one of the states. It returns all members, and the names of the members that are still missing at the deadline.
+func (r *Rotation) awaitStates(
+	ctx context.Context, s *session.Session, next *homedir.Succession, deadline time.Time, states ...string,
+) ([]Member, []string, error) {
+	sent := 0
+	for {
+		members, err := r.FetchProgress(ctx, s)
+		if err != nil {
+			return nil, nil, err
+		}
+		issuers := make(map[pki.Name][16]byte)
+		for _, m := range members {
+			if m.report != nil && m.report.Issuer != ([16]byte{}) {
+				issuers[pki.Name(m.Node)] = m.report.Issuer
+			}
+		}
+		signed, err := next.Reissue(issuers, time.Now())
+		if err != nil {
+			return nil, nil, err
+		}
+		if all := next.Certificates(); signed > 0 || len(all) != sent {
+			sent = len(all)
+			if _, err := s.ReplaceRoot(ctx, &secgossipv1.ReplaceRootRequest{Certificates: all}); err != nil {
+				return nil, nil, err
+			}
+			continue
+		}
+		var missing []string
+		for _, m := range members {
+			r.OnProgress(m)
+			if !slices.Contains(states, m.State) &&
+				!slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
+				missing = append(missing, term.SafeText(m.Node))
+			}
+		}
+		if len(missing) == 0 || time.Now().After(deadline) {
+			return members, missing, nil
+		}
+		if !retry.Sleep(ctx, time.Second) {
+			return nil, nil, ctx.Err()
+		}
+	}
+}
+
+// CheckSkippedNodes returns a usage error if --without names no member, because a typo would skip the wrong host.
+// It warns of a skipped keeper.
+func (r *Rotation) CheckSkippedNodes(members []Member) error {
+	for _, name := range r.SkippedNodes {
+		i := slices.IndexFunc(members, func(m Member) bool { return m.Node == name })
+		if i < 0 {
+			return fmt.Errorf("%w: --without %.64q: no member has this name", session.ErrUsage, name)
+		}
+		if members[i].isKeeper && members[i].report == nil {
+			r.Warn("{} is a keeper, and cannot follow the new root key later. When it is back, {}",
+				term.SafeText(name), problem.RootMissed.Fix.With(name))
+		}
+	}
+	return nil
+}
