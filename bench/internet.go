@@ -137,10 +137,16 @@ func measureCondition(ctx context.Context, s system, r *router, c condition) (ce
 	if err := wait(ctx, farWarmUp); err != nil {
 		return nil, err
 	}
+	events := func(ctx context.Context, s system) (string, error) {
+		if c.hasSlowHost {
+			s = otherHosts{s}
+		}
+		return timeFarEvents(ctx, s)
+	}
 	idle := func(ctx context.Context, _ system) (string, error) { return countIdleBytes(ctx, r) }
 	heal := func(ctx context.Context, s system) (string, error) { return timeHealing(ctx, s, r) }
 	for _, measure := range []func(context.Context, system) (string, error){
-		idle, timeFarEvents, timeFarRotations, countFailures, heal,
+		idle, events, timeFarRotations, countFailures, heal,
 	} {
 		cell, err := measure(ctx, s)
 		if err != nil {

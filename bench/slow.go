@@ -32,3 +32,8 @@ func slowDown(ctx context.Context, pids []int) (restore func()) {
 	})
 	return func() { cancel(); running.Wait() }
 }
+
+// otherHosts is a cluster without its last host, which is too slow to accept a new client in time.
+type otherHosts struct{ system }
+
+func (o otherHosts) size() int { return o.system.size() - 1 }
