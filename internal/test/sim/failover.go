@@ -170,6 +170,7 @@ func (s *step) loseAgentAtEachMoment() {
 		s.deployDuringOutage(c, s.newRelease(way, 0), s.members[0], delay, off)()
 		time.Sleep(detectionTime)
 	}
+	time.Sleep(quarantineTime) // so many outages make a flaky line
 	s.recoverCluster()
 }
 
