@@ -506,3 +506,19 @@ func TestHostBehindAProxyIsNoImpostor(t *testing.T) {
 		}
 	})
 }
+
+// Repetitions of a report go directly to each member, so they need the forwarded path.
+func TestLastingWarningReachesAHostWithoutADirectPath(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.host("a").start(), c.host("b"), c.host("d")
+		b.settings = func(config *Config) {
+			config.Problems = func() []Problem { return []Problem{{What: "it burns", Severity: SeverityWarning}} }
+		}
+		c.net.Block(b.addr.Addr(), d.addr.Addr())
+		c.net.Block(d.addr.Addr(), b.addr.Addr())
+		b.start().join(a)
+		d.start().join(a)
+		time.Sleep(5 * time.Minute)
+		d.awaitProblems("after five minutes", time.Second, "b: it burns")
+	})
+}

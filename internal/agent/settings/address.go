@@ -45,7 +45,7 @@ func parseAdvertise(s string) (netip.AddrPort, error) {
 	addr, err := parseAddr(s, 0)
 	host, port, _ := strings.Cut(s, ":")
 	if err != nil && !strings.Contains(port, ":") && strings.ContainsFunc(host, unicode.IsLetter) {
-		return addr, fmt.Errorf("%w; a DNS name belongs into retry-join of the other hosts", err)
+		return addr, fmt.Errorf("%w; a DNS name belongs in retry-join of the other hosts", err)
 	}
 	if err == nil && (addr.Addr().IsUnspecified() || addr.Addr().IsMulticast()) {
 		return netip.AddrPort{}, fmt.Errorf("%q: others cannot reach it", s)
