@@ -42,19 +42,13 @@ func TestReadmeShowsRealOutput(t *testing.T) {
 	defer lab.StopAll(c.nodes)
 	must(startCluster(t.Context(), &narrator{output: io.Discard}, c))
 	must(c.IssueClient(t.Context(), keeper, "alice", "members:read", "keys:rotate", "event:flush"))
-	_, err = c.Ask(t.Context(), keeper, c.nodes[0], "set", "--wait", "deploy", goodRelease)
-	must(err)
 
 	examples := regexp.MustCompile("(?m)^\\$ secgossip (.*)\n([^$`]*)").FindAllStringSubmatch(string(readme), -1)
 	if len(examples) == 0 {
 		t.Fatal("README.md has no commands with output, want some")
 	}
 	for _, example := range examples {
-		args, client := strings.Fields(example[1]), "alice"
-		if args[0] == "set" {
-			client = keeper
-		}
-		args = append([]string{"--home", c.PathOf(client), "--rpc-addr", c.nodes[0].RPC}, args...)
+		args := append([]string{"--home", c.PathOf("alice"), "--rpc-addr", c.nodes[0].RPC}, strings.Fields(example[1])...)
 		command := shell.Quote(c.Bin)
 		for _, arg := range args {
 			command += " " + shell.Quote(arg)

@@ -10,8 +10,8 @@ const (
 	agentIsOff     excuse = "commands.md: no agent of this cluster answers, or it stopped during its answer"
 	userInterrupts excuse = "deploy.md: If the command is interrupted, it starts no further host."
 	notHealedYet   excuse = "networks.md: Until then, commands may report the affected hosts as not reached"
-	notJoinedYet   excuse = "networks.md: A host that has never joined tries again after `retry-interval`."
-	certExpired    excuse = "networks.md: A host with an expired certificate asks for a new one every minute."
+	notJoinedYet   excuse = "delivery.md: A host that has never joined tries again after `retry-interval`."
+	certExpired    excuse = "delivery.md: A host with an expired certificate asks for a new one every minute."
 	diskIsSlow     excuse = "networks.md: A very slow disk counts as a fault"
 	clockIsWrong   excuse = "networks.md: The clocks of all hosts must agree within 2 minutes."
 	diskIsFull     excuse = "configuration.md: It refuses the events, tags and gossip keys that it cannot store."
@@ -26,14 +26,14 @@ const (
 	eventHeldUp    excuse = "handlers.md: for a missing event or payload, and then continues without it."
 	payloadIsLate  excuse = "delivery.md: The event itself is delivered when its payload arrives."
 	eventReplaced  excuse = "handlers.md: A replaced event counts as `not run`."
-	originIsLost   excuse = "failover.md: An agent may confirm an event and fail before any other host has it."
+	originIsLost   excuse = "delivery.md: An agent may confirm an event and fail before any other host has it."
 	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"
 	runIsRepeated  excuse = "handlers.md: The agent retries a failed or interrupted run"
 	programChanged excuse = "handlers.md: A changed program path or command line runs for the value again"
 	numberIsLower  excuse = "protocol.md: It prefers the highest number"
-	lamportIsAhead excuse = "handlers.md: an event through a host with a fast clock can win for up to 4 minutes."
+	lamportIsAhead excuse = "delivery.md: an event through a host with a fast clock can win for up to 4 minutes."
 	valueEnded     excuse = "protocol.md: `evict` and `status` name the other values, which a client must set again."
-	stepHostIsLost excuse = "failover.md: A rollout stops if the host of the present step is lost."
+	stepHostIsLost excuse = "delivery.md: A rollout stops if the host of the present step is lost."
 )
 
 // onlyIf returns the excuse if its condition holds, and otherwise no excuse. cmp.Or combines several results.

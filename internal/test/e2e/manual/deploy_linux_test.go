@@ -6,12 +6,9 @@ import (
 )
 
 func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
-	const cluster, page = "docs/guides/getting-started.md", "docs/guides/deploy-handlers.md"
-	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
+	const cluster, page = "docs/guides/first-host.md", "docs/guides/deploy.md"
+	h := newHosts(t, "web-1", "web-2", "web-3")
 	h.runSections(t, cluster, nil, "Create the cluster")
-	h.run(t, "docs/guides/events.md", nil)
-	h.run(t, "docs/guides/keys.md", nil)
-	delete(h, "laptop")
 	h["web-3"].MustRun("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
 	h["web-3"].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	site := "http://" + addresses["web-3"] + ":8080"

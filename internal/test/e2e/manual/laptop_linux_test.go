@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
-// newHostsWithSSH boots a laptop, and four hosts with a real sshd. web-2 is behind a mapped address. The login deploy
+// newHostsWithSSH boots a laptop, and four hosts with a real sshd. The login deploy
 // may use sudo, and the login guest may not. Each host logs all input from ssh to its disk.
 func newHostsWithSSH(t *testing.T) hosts {
 	for _, path := range []string{"/usr/sbin/sshd", "/usr/bin/sudo"} {
@@ -26,9 +26,6 @@ func newHostsWithSSH(t *testing.T) hosts {
 		printf 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n' > .ssh/config
 		ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub`)
 	for name, m := range h {
-		if name != "web-2" {
-			m.MustRun("ip", "route", "add", addresses["web-2"], "via", "10.0.0.9", "dev", "eth0", "onlink")
-		}
 		if name == "laptop" {
 			continue
 		}
@@ -45,12 +42,21 @@ func newHostsWithSSH(t *testing.T) hosts {
 			ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/key
 			systemd-run --service-type=notify /usr/sbin/sshd -D`)
 	}
+	return h
+}
+
+// mapSecondHost puts web-2 behind a mapped address, as in a cloud.
+func (h hosts) mapSecondHost() {
+	for name, m := range h {
+		if name != "web-2" {
+			m.MustRun("ip", "route", "add", addresses["web-2"], "via", "10.0.0.9", "dev", "eth0", "onlink")
+		}
+	}
 	h["web-2"].MustRun("sh", "-ec", `ip addr add 10.0.0.9/24 dev eth0; ip addr del 198.51.100.9/24 dev eth0
 		nft 'table ip mapping {
 			chain in { type nat hook prerouting priority -100; ip daddr 198.51.100.9 dnat to 10.0.0.9; }
 			chain out { type nat hook postrouting priority 100; oifname eth0 snat to 198.51.100.9; }
 		}'`)
-	return h
 }
 
 // onLaptop runs a line on the laptop, and checks its exit code and that its output matches each pattern.
@@ -93,6 +99,7 @@ func (h hosts) checkSecretsStayOnLaptop(t *testing.T, paths ...string) {
 
 func TestLaptopRunsTheWholeCluster(t *testing.T) {
 	h := newHostsWithSSH(t)
+	h.mapSecondHost()
 	const (
 		web1, web2, web3 = " --via root@203.0.113.7", " --via root@198.51.100.9", " --via deploy@192.0.2.33"
 		pass             = " --passphrase-file root.pass"

@@ -153,20 +153,24 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // the default home of a regular user
 	case "ci":
 		script = "export SECGOSSIP_HOME=$HOME/job; " + script
-		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["laptop"] + " && cat root/ci.secret) VERSION=v1.2.5; " + script
+		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["laptop"] + " && cat root/ci.secret); " + script
 	}
 	where := fmt.Sprintf("%s, %s, on %s:\n%s", page, s.section, name, s.script)
 	if strings.HasPrefix(s.script, "secgossip ") && s.countCommands() > 1 && !s.isReadOnly() {
 		pasteByMistake(t, m, "the first command fails in "+where, failOnce+script)
 	}
 	m.Await(where, func() (string, bool) {
-		out, err := m.Run("sh", "-c", "set -e; cd; "+script)
-		missing := s.firstMissingLine(out)
+		run, compare := runInShell, s.firstMissingLine
+		if name == "laptop" {
+			run, compare = runOnTerminal, s.firstDifferentLine
+		}
+		out, err := run(m, script)
+		missing := compare(out)
 		if (err != nil) == s.expectsFailure() && missing == "" {
 			t.Log(where + out)
 			return "", true
 		}
-		got := fmt.Sprintf("%v: %s\nthe page also shows: %s", err, out, missing)
+		got := fmt.Sprintf("%v: %s\nthe page differs in the line: %s", err, out, missing)
 		if !s.isReadOnly() {
 			h.showLogs(t)
 			t.Fatal(where + "\n" + got)
@@ -217,17 +221,22 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 			pasteByMistake(t, m, "a second paste in "+terminal+":\n", s.script)
 		default:
 			m.Await(s.script, func() (string, bool) {
-				out, err := m.Run("sh", "-c", "cd; "+s.script)
-				return out, err == nil && s.firstMissingLine(out) == ""
+				out, err := runOnTerminal(m, s.script)
+				return out, err == nil && s.firstDifferentLine(out) == ""
 			})
 		}
 	}
 }
 
+// createClusterOnHost creates a cluster of three hosts, whose root key is in a backup on web-1.
+func (h hosts) createClusterOnHost(t *testing.T) {
+	h.runSections(t, "docs/guides/first-host.md", nil, "Create the cluster", "Put the root key away")
+}
+
 // runQuickStart creates the first cluster of the manual on three hosts and deploys to it.
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterOnHost(t)
 	h.runSections(t, "docs/guides/deploy.md", nil, "Set up each host", "Deploy")
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		h[name].Await(name+" has the release", func() (string, bool) {
@@ -254,11 +263,15 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
 	h["ci"] = h["laptop"] // a CI job needs only the program and its secret
 	h.runQuickStart(t)
-	h.run(t, "docs/guides/people.md", nil)
+	h.runSections(t, "docs/guides/first-host.md", nil, "Open the RPC port", "Enroll your laptop")
+	h["laptop"].MustRun("sh", "-ec", `cd; export SECGOSSIP_HOME=$HOME/.config/secgossip
+		secgossip invite client alice --grant members:read | secgossip --home alice enroll
+		secgossip --home alice members
+		secgossip invite client ci --life 180d --grant event:deploy | secgossip enroll --out - > ci.secret`)
 	h.runWorkflow(t)
 	h.run(t, "docs/guides/stolen.md", map[string]func(){
 		"A host": func() {
-			if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/.config/secgossip members"); err == nil {
+			if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/alice members"); err == nil {
 				t.Errorf("the client of a stolen laptop still gets: %s", out)
 			}
 		},
@@ -271,7 +284,7 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 
 func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterOnHost(t)
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
 	// The section "An administrator leaves" links to these procedures.

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,14 +20,20 @@ type step struct {
 
 var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```\n|^## ([^\n]+)\n")
 
-// stepsOf returns the command blocks of a page that name hosts.
-func stepsOf(t *testing.T, page string) (steps []step) {
+// readPage returns a file of the repository.
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join("../../../..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, section, last := string(content), "", -1 // last is the offset at which the latest step ends
+	return string(content)
+}
+
+// stepsOf returns the command blocks of a page that name hosts.
+func stepsOf(t *testing.T, page string) (steps []step) {
+	t.Helper()
+	text, section, last := readPage(t, page), "", -1 // last is the offset at which the latest step ends
 	for _, at := range fence.FindAllStringSubmatchIndex(text, -1) {
 		if at[6] >= 0 {
 			section = text[at[6]:at[7]]
@@ -75,7 +82,7 @@ func (s step) countCommands() int {
 // firstMissingLine returns the first expected line that is not in output, or "". It ignores IDs and
 // durations, which vary.
 func (s step) firstMissingLine(output string) string {
-	changing := regexp.MustCompile(`[0-9a-f]{8,}|\b\d+(\.\d+)? ?m?s\b`)
+	changing := regexp.MustCompile(`[0-9a-f]{8,}|\b\d+(\.\d+)? ?m?s\b| \d+\.\d\d\s*$`)
 	plain := func(text string) string {
 		return strings.Join(strings.Fields(changing.ReplaceAllString(text, "#")), " ")
 	}
@@ -89,4 +96,15 @@ func (s step) firstMissingLine(output string) string {
 		}
 	}
 	return ""
+}
+
+// firstDifferentLine is like firstMissingLine, but also returns a line that the page omits from its output. A page
+// may omit the hint after an error, because hints contain the path of the home.
+func (s step) firstDifferentLine(output string) string {
+	if s.expectedLines == nil {
+		return ""
+	}
+	output, _, _ = strings.Cut(output, "secgossip: hint: ")
+	printed := step{expectedLines: strings.Split(output, "\n")}
+	return cmp.Or(s.firstMissingLine(output), printed.firstMissingLine(strings.Join(s.expectedLines, "\n")+"\n\n"))
 }

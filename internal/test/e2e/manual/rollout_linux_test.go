@@ -68,7 +68,7 @@ func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
 	h.runSections(t, page, nil, "When a release is broken", "Roll back", "Try a release on one host")
 	h.run(t, "docs/guides/add-host.md", nil)
 	h.runSections(t, page, []string{"web-4"}, "Set up each host", "A new host")
-	h.runSections(t, "docs/guides/people.md", nil, "Open a port for them")
+	h.runSections(t, "docs/guides/first-host.md", nil, "Open the RPC port")
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client job --grant event:deploy --out job --rpc-addr "+
 		addresses["web-1"]+":7373 && scp -rp job root@"+addresses["web-4"]+":ci")
 	for _, m := range h {
@@ -114,7 +114,7 @@ signal.pause()'
 // A script replaces docker, so the test checks only how the recipe calls it.
 func TestComposeRecipePassesOnlyAnImageTagToDocker(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterOnHost(t)
 	for _, m := range h {
 		m.Write("usr/local/bin/docker", `#!/bin/sh
 case $4 in
@@ -123,7 +123,7 @@ logs) echo "log of $VERSION" ;;
 esac
 `, 0o755)
 	}
-	h.runSections(t, "docs/guides/deploy-handlers.md", nil, "With Docker Compose")
+	h.runSections(t, "docs/guides/deploy.md", nil, "With Docker Compose")
 	h["web-1"].MustRun("secgossip", "set", "--rolling", "1", "deploy", "v1")
 	for text, want := range map[string]string{"broken": "log of broken", "v2 COMPOSE_FILE=x": "failed for v2"} {
 		out, err := h["web-1"].Run("sh", "-c", `secgossip set --rolling 1 deploy "$0" 2>&1`, text)

@@ -1,0 +1,30 @@
+package manual
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestFiveGuidesAreOneStory(t *testing.T) {
+	h := newHostsWithSSH(t)
+	laptop := h["laptop"]
+	h["ci"] = laptop // a CI job needs only the program and its secret
+	for _, guide := range []string{"getting-started", "events", "keys", "people", "signers"} {
+		h.run(t, "docs/guides/"+guide+".md", nil)
+	}
+
+	_, job, _ := strings.Cut(readPage(t, "docs/guides/keys.md"), " * * * ")
+	job, _, _ = strings.Cut(job, "\n")
+	if mail := laptop.MustRun("env", "PATH=/usr/bin:/bin", "sh", "-c", job); mail != "" {
+		t.Errorf("the cron job mails %q, want no output", mail)
+	}
+	if log := h["web-1"].MustRun("secgossip", "audit", "show", "--by", "rotor"); !strings.Contains(log, "gossip key") {
+		t.Errorf("got the records %q, want a rotation by the cron job", log)
+	}
+}
+
+func TestReadmeCreatesTheClusterLikeTheGuide(t *testing.T) {
+	if want := stepsOf(t, "docs/guides/getting-started.md")[0].script; !strings.Contains(readPage(t, "README.md"), want) {
+		t.Errorf("README.md lacks these lines:\n%s", want)
+	}
+}
