@@ -63,13 +63,20 @@ func (s *problemSet) listActive() (all []problem.Problem) {
 func (p *process) localProblems() []problem.Problem {
 	all := p.problems.listActive()
 	status := p.runner.recentStatus()
+	node := p.runner.answers.Load().Node.Load()
+	hasValue := func(name string) (isStored bool) {
+		if node != nil {
+			_, isStored = node.Value(name)
+		}
+		return isStored
+	}
 	for _, h := range status.Handlers {
-		all = append(all, handlerProblems(h, time.Now())...)
+		all = append(all, handlerProblems(h, hasValue, time.Now())...)
 	}
 	for _, run := range status.LateRuns {
 		all = append(all, problem.EventLate.New(run.Name, run.EventID))
 	}
-	if node := p.runner.answers.Load().Node.Load(); node != nil {
+	if node != nil {
 		all = append(all, valueProblems(status, node)...)
 	}
 	if tracker := p.evictions.Load(); tracker != nil {
@@ -100,8 +107,8 @@ func (p *process) localProblems() []problem.Problem {
 // dropWarningPeriod is how long a handler's dropped events are reported as a problem.
 const dropWarningPeriod = time.Hour
 
-// handlerProblems returns the problems of a handler.
-func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
+// handlerProblems returns the problems of a handler. hasValue reports whether a name has a stored value.
+func handlerProblems(h link.Handler, hasValue func(name string) bool, now time.Time) (all []problem.Problem) {
 	shown := h.Record
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
 	for _, found := range append([]*link.Error{h.Problem}, h.Warnings...) {
@@ -112,7 +119,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 		}
 	}
 	if h.Problem == nil { // failed runs add no information for a degraded handler
-		all = append(all, failedRunProblems(name, shown.GetFilters(), h.Failures)...)
+		all = append(all, failedRunProblems(name, h, hasValue)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, problem.HandlerDropped.New(name, shown.GetDropped(), lost.UTC().Format(time.RFC3339)))
@@ -123,10 +130,10 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 // failedRunProblems returns a warning for the failed runs of a handler. It returns advice for the failed runs of its
 // earlier versions, and for the runs that may have left work undone. The problems contain no program output, because
 // other hosts receive them too.
-func failedRunProblems(handler string, filters []string, failing []link.Failure) (all []problem.Problem) {
+func failedRunProblems(handler string, h link.Handler, hasValue func(name string) bool) (all []problem.Problem) {
 	var failed, outdated, undone []string
 	valueName := "" // set if a failed event may be the step of a rollout
-	for _, failure := range failing {
+	for _, failure := range h.Failures {
 		event := fmt.Sprintf("%s at %s", failure.Event, time.UnixMicro(failure.Time).UTC().Format(time.RFC3339))
 		switch {
 		case failure.Reason == "":
@@ -136,7 +143,7 @@ func failedRunProblems(handler string, filters []string, failing []link.Failure)
 		default:
 			failed = append(failed, fmt.Sprintf("%s (%s)", event, failure.Reason))
 			name, isUser := strings.CutPrefix(failure.Event, "user:")
-			if isUser && slices.Contains(filters, "set:"+name) {
+			if isUser && slices.Contains(h.Record.GetFilters(), "set:"+name) && hasValue(name) {
 				valueName = name
 			}
 		}
