@@ -79,6 +79,10 @@ func TestReportsBecomeOneChangeForEachRollout(t *testing.T) {
 			[]Change{report("1", "v2", "a", 0, Failed), event("2", 1, 5, Run{Node: "a", State: Done})},
 			"restart app: done, a done; deploy v2: failed, a failed",
 		},
+		"a later event repairs no event": {
+			[]Change{event("1", 1, 0, Run{Node: "a", State: Failed}), event("2", 2, 5, Run{Node: "a", State: Done})},
+			"restart app: done, a done; restart app: failed, a failed",
+		},
 		"a host that has left is no problem": {
 			[]Change{report("1", "v2", "gone", 0, Failed), report("2", "v2", "a", 1, Done)},
 			"deploy v2: done, gone gone, a done",

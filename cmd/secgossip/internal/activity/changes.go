@@ -17,7 +17,7 @@ type Kind string
 
 // The kinds of a Change.
 const (
-	KindValue Kind = "value" // a value, or an event that the handlers of a value have run
+	KindValue Kind = "value" // a value, or an event whose name has a stored value
 	KindEvent Kind = "event"
 	KindHost  Kind = "host"  // Name is the host
 	KindOther Kind = "other" // a query or a new gossip key
@@ -31,7 +31,7 @@ const (
 	Done     State = verdict.WordDone
 	Running  State = verdict.WordRunning
 	Failed   State = verdict.WordFailed
-	Repaired State = "repaired" // failed, and a later run has succeeded or the host has returned
+	Repaired State = "repaired" // failed, and a later run for the value has succeeded or the host has returned
 	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
 	Stopped  State = "stopped"  // the agent was stopped on purpose
 )
@@ -187,11 +187,13 @@ func laterOf(a, b time.Time) time.Time {
 	return a
 }
 
-// markRepairs marks each failure that a later run for the same name on the same host has repaired.
+// markRepairs marks each failure that a later run for the same name on the same host has repaired. Only the
+// failure of a value is repaired, because a later event does not do the work of an earlier event.
 func markRepairs(changes []Change, isMember func(node string) bool) {
 	type key struct{ name, node string }
 	type entry struct {
 		*Run
+		kind Kind
 		text string
 	}
 	histories := make(map[key][]entry)
@@ -200,7 +202,8 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 			return cmp.Or(a.Begin.Compare(b.Begin), cmp.Compare(a.Node, b.Node))
 		})
 		for i, run := range c.Runs {
-			histories[key{c.Name, run.Node}] = append(histories[key{c.Name, run.Node}], entry{&c.Runs[i], c.Text})
+			k := key{c.Name, run.Node}
+			histories[k] = append(histories[k], entry{&c.Runs[i], c.Kind, c.Text})
 		}
 	}
 	for k, history := range histories {
@@ -211,7 +214,7 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 			switch {
 			case e.State == Done:
 				success = e
-			case e.State == Failed && success.Run != nil:
+			case e.State == Failed && e.kind == KindValue && success.Run != nil:
 				e.State, e.RepairedAt, e.RepairedBy = Repaired, laterOf(success.Begin, success.End), success.text
 			case !isMember(k.node):
 				e.State = Gone

@@ -19,7 +19,7 @@ func (s Snapshot) ListChanges() []activity.Change {
 	var reports, others []activity.Change
 	isValue, isMember := make(map[string]bool), make(map[string]bool)
 	for _, v := range s.Values {
-		isValue[v.Name], reports = true, append(reports, v.listReports()...)
+		isValue[v.Name], reports = v.id != "", append(reports, v.listReports()...)
 	}
 	var past, present []activity.Presence
 	for _, e := range slices.Backward(s.Events) {
@@ -70,7 +70,8 @@ func (s Snapshot) mayLackRuns(c activity.Change) bool {
 	for _, run := range c.Runs {
 		hasReported[run.Node] = true
 	}
-	if i := slices.IndexFunc(s.Values, func(v watchedValue) bool { return v.Name == c.Name }); i >= 0 {
+	i := slices.IndexFunc(s.Values, func(v watchedValue) bool { return v.Name == c.Name })
+	if i >= 0 && (c.Kind == activity.KindValue || s.Outcomes[c.ID] == nil) {
 		return slices.ContainsFunc(s.Values[i].Hosts, func(h activity.HostValue) bool {
 			history := s.Values[i].answers[h.Node].GetHistory()
 			return !hasReported[h.Node] && (len(history) == 0 || TimeOf(history[0].GetBegin()).After(c.Time))
@@ -110,9 +111,11 @@ func PresenceOf(m WatchedMember) activity.Presence {
 
 // listReports returns a report for the stored value, and for each value or event in the history of each host.
 func (v watchedValue) listReports() (reports []activity.Change) {
+	kind := activity.KindEvent
 	if v.id != "" {
+		kind = activity.KindValue
 		reports = append(reports, activity.Change{
-			ID: term.SafeText(v.id), Kind: activity.KindValue, Name: v.Name, Text: v.Text, Client: v.Client,
+			ID: term.SafeText(v.id), Kind: kind, Name: v.Name, Text: v.Text, Client: v.Client,
 			Time: v.Time,
 		})
 	}
@@ -122,7 +125,7 @@ func (v watchedValue) listReports() (reports []activity.Change) {
 			run := pastRunOf(term.SafeText(node), past)
 			if _, isKnown := indexOf[run.ID]; !isKnown {
 				indexOf[run.ID], reports = len(reports), append(reports, activity.Change{
-					ID: run.ID, Kind: activity.KindValue, Name: v.Name, Text: term.InputText(past.GetText()),
+					ID: run.ID, Kind: kind, Name: v.Name, Text: term.InputText(past.GetText()),
 					Client: term.SafeText(past.GetPrincipal()), Time: run.Begin, LTime: past.GetLtime(),
 				})
 			}

@@ -181,3 +181,14 @@ func TestVanishedHostIsNoFailure(t *testing.T) {
 		t.Errorf("got %+v and %+v, want a host that is not expected and has no value", view.Hosts, view.Values)
 	}
 }
+
+func TestRunsForANameWithoutAValueAreEvents(t *testing.T) {
+	answers := cluster.ProgressByHost{"a": progressAfter(pastRun("2", "x", 5, "exit code 1"), pastRun("3", "y", 2, ""))}
+	p := deployPage(answers)
+	p.View.Values[0].ApplyAnswers(nil, answers, nil, p.View.Members)
+	view := console.BrowserViewOf(p.View, false)
+	got := lists.Convert(view.Changes, func(c activity.Change) string { return fmt.Sprint(c.Kind, " ", c.State) })
+	if want := []string{"event done", "event failed"}; !slices.Equal(got, want) || len(view.Values) > 0 {
+		t.Errorf("got %q and the releases %+v, want %q and no release", got, view.Values, want)
+	}
+}

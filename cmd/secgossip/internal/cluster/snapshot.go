@@ -54,6 +54,12 @@ func (s Snapshot) ListValues() []activity.Value {
 	return append(unfinished, finished...)
 }
 
+// ListReleases is like ListValues, but returns only the names that have a stored value.
+func (s Snapshot) ListReleases() []activity.Value {
+	s.Values = slices.DeleteFunc(slices.Clone(s.Values), func(v watchedValue) bool { return v.id == "" })
+	return s.ListValues()
+}
+
 // WatchedMember is a member with the additional details that top and ui display.
 type WatchedMember struct {
 	Member

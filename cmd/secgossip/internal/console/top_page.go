@@ -136,7 +136,7 @@ func (p TopPage) memberLines(height int) []string {
 	}
 	// The least important columns come last, because a narrow terminal cuts them off.
 	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "EPOCH", "PATH"}}
-	values := slices.DeleteFunc(p.View.ListValues(), func(v activity.Value) bool { return len(v.Hosts) == 0 })
+	values := slices.DeleteFunc(p.View.ListReleases(), func(v activity.Value) bool { return len(v.Hosts) == 0 })
 	values = values[:min(len(values), maxValueColumns)]
 	const firstValueColumn = 2
 	rows[0] = slices.Insert(rows[0], firstValueColumn, lists.Convert(values, func(v activity.Value) string {

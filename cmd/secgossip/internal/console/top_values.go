@@ -23,7 +23,7 @@ const (
 
 // valueLines returns a table of the values with their progress, after an empty line. Unfinished values come first.
 func (p TopPage) valueLines() []string {
-	values := p.View.ListValues()
+	values := p.View.ListReleases()
 	if len(values) == 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func describeGroup(g activity.Group) string {
 		return fmt.Sprintf("%s FAILED on %s", text, nodes)
 	case activity.Running:
 		return fmt.Sprintf("%s in progress on %s", text, nodes)
-	case activity.Differs, activity.Done:
+	case activity.Differs:
 		return fmt.Sprintf("%s on %s", term.OrDash(text), nodes)
 	}
 	return fmt.Sprintf("%s: %s", g.State, nodes)
@@ -70,7 +70,7 @@ func valueCell(v activity.Value, node string) string {
 	}
 	h := v.Hosts[i]
 	text := term.Shorten(h.Text, maxCellWidth/2)
-	if h.State == activity.InSync || h.State == activity.Differs || h.State == activity.Done {
+	if h.State == activity.InSync || h.State == activity.Differs {
 		return term.OrDash(text)
 	}
 	return strings.TrimSpace(text + " (" + string(h.State) + ")")

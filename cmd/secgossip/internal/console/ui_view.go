@@ -23,7 +23,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
 		SeenAt: current.SeenAt, Failure: current.Problem, CanFire: canFire,
 		Hosts:  lists.Convert(current.Members, pageHostOf),
-		Values: current.ListValues(), HasValues: current.HasValues, ValuesNote: current.ValuesNote,
+		Values: current.ListReleases(), HasValues: current.HasValues, ValuesNote: current.ValuesNote,
 		Epoch: h.Epoch, EpochSince: current.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
 		Keeper: term.SafeText(h.Keeper), Log: current.WarningLines,
 		Authorities: lists.Convert(current.Authorities, func(a *secgossipv1.Authority) ui.Authority {
