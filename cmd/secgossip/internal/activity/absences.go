@@ -1,6 +1,7 @@
 package activity
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -8,13 +9,13 @@ import (
 // Presence records that a host entered a state at a given time.
 type Presence struct {
 	Node  string
-	State State // Done if the host is live; otherwise Failed, Stopped or Gone
+	State State // Done if the host is live; otherwise Failed, Stopped, Evicted or Gone
 	Time  time.Time
 }
 
 // ListAbsences returns one change for each absence of a host, and for each new host. past holds the recorded
 // changes, oldest first. present holds the current state of each known host, and fills the gaps from times
-// when the agent was down.
+// when the agent was down. An eviction replaces the absence of its host.
 func ListAbsences(past, present []Presence) (changes []Change) {
 	open := make(map[string]int) // for each absent host, the index of its absence in changes
 	add := func(p Presence) {
@@ -29,6 +30,8 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 		case p.State == Done:
 			c.Text = "joined"
 			changes = append(changes, c)
+		case p.State == Evicted && isAbsent && changes[i].State != Evicted:
+			changes[i].State, changes[i].Time = Evicted, p.Time
 		case !isAbsent:
 			if c.Text, c.State = "stopped", p.State; p.State == Failed {
 				c.Text = "stopped answering"
@@ -42,13 +45,25 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 	states := make(map[string]State)
 	for _, p := range present {
 		states[p.Node] = p.State
-		if _, isAbsent := open[p.Node]; isAbsent || p.State != Done && !p.Time.IsZero() {
+		i, isAbsent := open[p.Node]
+		if isAbsent && p.State == Evicted {
+			p.Time = changes[i].Time // an eviction does not set the time of a member
+		}
+		if isAbsent || p.State != Done && !p.Time.IsZero() {
 			add(p)
 		}
 	}
 	for node, i := range open {
-		if changes[i].State = states[node]; changes[i].State == "" || changes[i].State == Gone {
-			changes[i].State, changes[i].Text = Gone, "left the cluster"
+		if changes[i].State != Evicted {
+			changes[i].State = cmp.Or(states[node], Gone)
+		}
+	}
+	for i, c := range changes {
+		switch c.State {
+		case Gone:
+			changes[i].Text = "left the cluster"
+		case Evicted:
+			changes[i].Text = "was evicted"
 		}
 	}
 	return changes

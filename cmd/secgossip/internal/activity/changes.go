@@ -34,6 +34,7 @@ const (
 	Repaired State = "repaired" // failed, and a later run for the value has succeeded or the host has returned
 	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
 	Stopped  State = "stopped"  // the agent was stopped on purpose
+	Evicted  State = "evicted"  // the host was evicted or banned
 )
 
 // Run is the result of one host for one value or event.

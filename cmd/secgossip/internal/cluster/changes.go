@@ -37,7 +37,7 @@ func (s Snapshot) ListChanges() []activity.Change {
 		case e.Type == "query":
 			c.Kind, c.Name = activity.KindOther, "Query "+c.Name
 			others = append(others, c)
-		case e.Type == "epoch" && e.Action == "use":
+		case e.Type == "epoch" && e.Action == "use" && e.Reason != revocationReason:
 			c.ID, c.Kind, c.Name = fmt.Sprint("key-", e.Epoch), activity.KindOther, "New gossip key"
 			others = append(others, c)
 		}
@@ -54,6 +54,7 @@ func (s Snapshot) ListChanges() []activity.Change {
 	for _, m := range s.Members {
 		isMember[term.SafeText(m.Name)], present = m.IsExpected(), append(present, PresenceOf(m))
 	}
+	past = s.addEvictions(past)
 	merged := activity.Merge(reports, func(node string) bool { return isMember[node] })
 	for i, c := range merged {
 		merged[i].IsPartial = s.mayLackRuns(c)
@@ -87,9 +88,10 @@ func (s Snapshot) mayLackRuns(c activity.Change) bool {
 var (
 	presenceAfter = map[string]activity.State{
 		"member-join": activity.Done, "member-failed": activity.Failed, "member-leave": activity.Stopped,
+		"member-evict": activity.Evicted,
 	}
 	hostChangeTexts = map[string]string{
-		"member-update": "changed its tags or its address", "member-evict": "was evicted",
+		"member-update":     "changed its tags or its address",
 		"member-quarantine": "was put in quarantine",
 	}
 )
@@ -101,6 +103,8 @@ func PresenceOf(m WatchedMember) activity.Presence {
 	switch {
 	case IsLive(m.Status):
 		p.State = activity.Done
+	case m.Status == "evicted":
+		p.State = activity.Evicted
 	case !m.IsExpected():
 		p.State = activity.Gone
 	case m.Status == "failed":

@@ -192,3 +192,37 @@ func TestRunsForANameWithoutAValueAreEvents(t *testing.T) {
 		t.Errorf("got %q and the releases %+v, want %q and no release", got, view.Values, want)
 	}
 }
+
+func TestOneEvictionIsOneRowAndMarksItsKeeper(t *testing.T) {
+	now := time.Now()
+	memberEvent := func(kind string, age time.Duration) cluster.Event {
+		return cluster.Event{Type: kind, SeenAt: now.Add(-age), Members: []cluster.Member{{Name: "b"}}}
+	}
+	key := cluster.Event{Type: "epoch", Action: "use", Reason: "revocation", SeenAt: now}
+	revocations := []*secgossipv1.Revocation{
+		{Verb: "evict", Name: "b", Issued: timestamppb.New(now)},
+		{Verb: "evict", Name: "b", Issued: timestamppb.New(now), Client: true},
+		{Verb: "evict", Name: "forgotten", Issued: timestamppb.New(now.Add(-48 * time.Hour))},
+	}
+	answers := cluster.HealthyAnswers(now)
+	answers.Members.Members[1].Status = "evicted"
+	for name, s := range map[string]cluster.Snapshot{
+		"watched": {
+			Events:      []cluster.Event{key, key, memberEvent("member-failed", 0), memberEvent("member-evict", 0)},
+			Revocations: revocations,
+		},
+		"failed before": {Events: []cluster.Event{memberEvent("member-failed", time.Hour)}, Revocations: revocations},
+		"no revocation": {Events: []cluster.Event{memberEvent("member-failed", 0)}},
+	} {
+		s.SeenAt, s.Health = now, cluster.HealthOf(answers, now)
+		s.Members = cluster.BuildWatchedMembers(answers.Members.GetMembers(), "a")
+		s.Authorities = []*secgossipv1.Authority{{Class: "root", Name: "b"}, {Class: "issuer", Name: "b"}}
+		view := console.BrowserViewOf(s, false)
+		if got := view.Changes; len(got) != 1 || got[0].Title() != "b was evicted" || !got[0].Time.Equal(now) {
+			t.Errorf("%s: got %+v, want only the eviction of b at %v", name, got, now)
+		}
+		if got := view.Authorities; got[0].IsEvicted || !got[1].IsEvicted {
+			t.Errorf("%s: got %+v, want only the issuer as evicted", name, got)
+		}
+	}
+}

@@ -29,12 +29,13 @@ type Snapshot struct {
 
 	Outcomes map[string][]HostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
 
-	FailedRuns   []failingRun             `json:"-"` // newest first
-	Values       []watchedValue           `json:"-"`
-	HasValues    bool                     `json:"-"` // the hosts were asked for their values
-	ValuesNote   string                   `json:"-"` // reason why values is incomplete
-	Authorities  []*secgossipv1.Authority `json:"-"`
-	WarningLines []string                 `json:"-"` // warnings and refusals from the agent's log, newest first
+	FailedRuns   []failingRun              `json:"-"` // newest first
+	Values       []watchedValue            `json:"-"`
+	HasValues    bool                      `json:"-"` // the hosts were asked for their values
+	ValuesNote   string                    `json:"-"` // reason why values is incomplete
+	Authorities  []*secgossipv1.Authority  `json:"-"`
+	Revocations  []*secgossipv1.Revocation `json:"-"`
+	WarningLines []string                  `json:"-"` // warnings and refusals from the agent's log, newest first
 }
 
 func (s Snapshot) memberViews() []Member {

@@ -71,6 +71,9 @@ func (w *Watcher) updateView(f func(view *Snapshot)) {
 // AskStatus fetches the health and the members once, and updates the view.
 func (w *Watcher) AskStatus(ctx context.Context) error {
 	health, members, err := ReadHealth(ctx, w.session)
+	if members != nil {
+		w.askRevocations(ctx, health)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

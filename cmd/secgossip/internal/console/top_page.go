@@ -147,7 +147,8 @@ func (p TopPage) memberLines(height int) []string {
 		if m.State == "away" && status == "left" {
 			status = m.State // the member is expected to return
 		}
-		if since, err := time.Parse(time.RFC3339, m.ChangedAt); err == nil && !cluster.IsLive(m.Status) {
+		since, err := time.Parse(time.RFC3339, m.ChangedAt)
+		if err == nil && !cluster.IsLive(m.Status) && m.Status != "evicted" { // an eviction does not set this time
 			status += " for " + roundAge(p.Now.Sub(since))
 		}
 		if m.IsFlapping {

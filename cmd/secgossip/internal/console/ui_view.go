@@ -30,6 +30,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 			return ui.Authority{
 				Name: term.SafeText(a.GetName()), Class: a.GetClass(),
 				ExpiresAt: cluster.TimeOf(a.GetCertificate().GetUntil()), IsOverdue: a.GetCertificate().GetOverdue(),
+				IsEvicted: a.GetClass() == "issuer" && h.IsEvicted(a.GetName()),
 			}
 		}),
 	}
@@ -64,10 +65,12 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 func pageHostOf(m cluster.WatchedMember) ui.Host {
 	host := ui.Host{
 		Name: term.SafeText(m.Name), Status: m.Status, Detail: cluster.StatusText(m.Member),
-		Since:      cluster.PresenceOf(m).Time,
 		IsExpected: m.IsExpected(), IsFlapping: m.IsFlapping, IsKeeper: m.Keeper,
 		Path: m.Path, RTT: m.RTT, Tags: make(map[string]string), Version: term.SafeText(m.Release), Epoch: m.Epoch,
 		Key: m.PrincipalKey, IsOverdue: m.IsOverdue,
+	}
+	if m.Status != "evicted" { // an eviction does not set the time of a member
+		host.Since = cluster.PresenceOf(m).Time
 	}
 	if m.Addr != "" {
 		host.Address = m.Address()

@@ -67,6 +67,7 @@ type Authority struct {
 	Class     string    `json:"class"`
 	ExpiresAt time.Time `json:"until"`
 	IsOverdue bool      `json:"overdue"`
+	IsEvicted bool      `json:"evicted"`
 }
 
 // Run is one run of a handler on one host, with its output.

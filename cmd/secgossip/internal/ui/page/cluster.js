@@ -3,7 +3,7 @@
 import {h} from './dom.js';
 import {count, formatRoundTrip} from './format.js';
 import {expiry} from './hosts.js';
-import {age, card, empty, facts, firstOf, heading, hostLink, isLive, search, searchBox, table} from './parts.js';
+import {age, badge, card, empty, facts, firstOf, heading, hostLink, isLive, search, searchBox, table} from './parts.js';
 import {getOption, setOption} from './state.js';
 
 // The map appears only if hosts are further apart than this, in seconds. Within one region, it is useless.
@@ -111,7 +111,7 @@ export const clusterView = view => [
         a.class + a.name + a.until,
         a.name,
         a.class === 'root' ? 'root key' : 'keeper',
-        expiry(a),
+        a.evicted ? badge('evicted') : expiry(a),
       ]),
     ),
   ),

@@ -26,6 +26,7 @@ const states = new Map(
     'too old': ['Agent too old', 'warn', mark],
     stopped: ['Stopped', 'soft', dash],
     gone: ['Host has left', 'soft', dash],
+    evicted: ['Evicted', 'soft', cross],
     info: ['', 'soft', 'M8 7.4v4M8 4.8v.1'],
   }),
 );

@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+const (
+	// revocationReason is the reason of a gossip key that is part of an eviction. Such a key gets no row.
+	revocationReason = "revocation"
+	// evictionPeriod is how long the eviction of a forgotten host has a row. It equals the agent's history.
+	evictionPeriod = 24 * time.Hour
+)
+
+// askRevocations updates the revocations in the view. It skips the call while the key and the evicted members are
+// unchanged, because the list can be long. After an error, the rows rely on the status of the members.
+func (w *Watcher) askRevocations(ctx context.Context, health Health) {
+	s, before := w.session, w.Snapshot().Health
+	if health.Node == before.Node && health.Epoch == before.Epoch &&
+		slices.Equal(health.evictedNames, before.evictedNames) {
+		return
+	}
+	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))
+	w.updateView(func(view *Snapshot) { view.Revocations = listed.GetRevocations() })
+}
+
+// addEvictions adds the evictions of hosts to past, oldest first. The agent's history records an eviction only as the
+// failure of its host.
+func (s Snapshot) addEvictions(past []activity.Presence) []activity.Presence {
+	for _, r := range s.Revocations {
+		p := activity.Presence{Node: term.SafeText(r.GetName()), State: activity.Evicted, Time: TimeOf(r.GetIssued())}
+		isShown := s.SeenAt.Sub(p.Time) < evictionPeriod || s.Health.IsEvicted(r.GetName())
+		if isShown && !r.GetClient() && r.GetVerb() != "unban" {
+			past = append(past, p)
+		}
+	}
+	slices.SortStableFunc(past, func(a, b activity.Presence) int { return a.Time.Compare(b.Time) })
+	return past
+}
