@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,7 +22,7 @@ import (
 func newTopCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "top",
-		Short:   "Watch members, values and events on one screen",
+		Short:   "Watch hosts, the key and events on one screen",
 		Example: "  secgossip top",
 		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session.Session) error {
 			w := cluster.NewWatcher(s)
@@ -31,24 +32,37 @@ func newTopCmd(e *env) *cobra.Command {
 			in, hasKeyboard := term.TerminalOf(e.stdin)
 			out, hasScreen := term.TerminalOf(e.stdout)
 			if !hasKeyboard || !hasScreen || e.json {
-				w.AskOnce(cmd.Context())
-				current := w.Snapshot()
-				view := struct {
-					cluster.Snapshot
-					Values []activity.Value `json:"values"`
-				}{current, current.ListValues()}
-				return e.printResult(view, func(w io.Writer) {
-					for _, line := range (console.TopPage{View: current, Width: pipeWidth,
-						Now: current.SeenAt}).Lines() {
-						fmt.Fprintln(w, line)
-					}
-				})
+				return e.printTop(cmd.Context(), s, w)
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			return e.showTop(ctx, w, in, out)
 		}),
 	}
+}
+
+// printTop prints the present state once. If the client may not read the members or the key, it returns the agent's
+// refusal and prints no JSON. A script thus never takes a partial state for the whole state.
+func (e *env) printTop(ctx context.Context, s *session.Session, w *cluster.Watcher) error {
+	var refusal error
+	if first := w.Snapshot(); first.MembersNote != "" || first.KeysNote != "" {
+		_, _, err := cluster.ReadHealth(ctx, s)
+		if refusal = s.ExplainCallError(err); refusal != nil && e.json {
+			return refusal
+		}
+	}
+	w.AskOnce(ctx)
+	current := w.Snapshot()
+	view := struct {
+		cluster.Snapshot
+		Values []activity.Value `json:"values"`
+	}{current, current.ListValues()}
+	err := e.printResult(view, func(w io.Writer) {
+		for _, line := range (console.TopPage{View: current, Width: pipeWidth, Now: current.SeenAt}).Lines() {
+			fmt.Fprintln(w, line)
+		}
+	})
+	return cmp.Or(refusal, err)
 }
 
 // pipeWidth is the line width of `top` if the output is not a terminal.

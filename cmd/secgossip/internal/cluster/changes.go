@@ -55,9 +55,9 @@ func (s Snapshot) ListChanges() []activity.Change {
 		isMember[term.SafeText(m.Name)], present = m.IsExpected(), append(present, PresenceOf(m))
 	}
 	past = s.addEvictions(past)
-	merged := activity.Merge(reports, func(node string) bool { return isMember[node] })
+	merged := activity.Merge(reports, func(node string) bool { return isMember[node] || s.MembersNote != "" })
 	for i, c := range merged {
-		merged[i].IsPartial = s.mayLackRuns(c)
+		merged[i].IsPartial = s.MembersNote != "" || s.mayLackRuns(c)
 	}
 	changes := slices.Concat(merged, activity.ListAbsences(past, present), others)
 	activity.SortChanges(changes)

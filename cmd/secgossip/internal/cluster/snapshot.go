@@ -33,6 +33,8 @@ type Snapshot struct {
 	Values       []watchedValue            `json:"-"`
 	HasValues    bool                      `json:"-"` // the hosts were asked for their values
 	ValuesNote   string                    `json:"-"` // reason why values is incomplete
+	MembersNote  string                    `json:"-"` // names the grant if the client may not read members and problems
+	KeysNote     string                    `json:"-"` // names the grant if the client may not read the gossip key
 	Authorities  []*secgossipv1.Authority  `json:"-"`
 	Revocations  []*secgossipv1.Revocation `json:"-"`
 	WarningLines []string                  `json:"-"` // warnings and refusals from the agent's log, newest first

@@ -29,8 +29,6 @@ const (
 	maxWatchedEvents = 2000
 	// outcomesPause is the pause between two queries for the outcomes of a long history.
 	outcomesPause = 200 * time.Millisecond
-
-	needsMonitorText = "this needs a client with the grant monitor"
 )
 
 // Watcher keeps a Snapshot up to date by polling the agent and following its events.
@@ -66,27 +64,6 @@ func (w *Watcher) updateView(f func(view *Snapshot)) {
 	case w.ChangeCh <- struct{}{}:
 	default:
 	}
-}
-
-// AskStatus fetches the health and the members once, and updates the view.
-func (w *Watcher) AskStatus(ctx context.Context) error {
-	health, members, err := ReadHealth(ctx, w.session)
-	if members != nil {
-		w.askRevocations(ctx, health)
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	w.updateView(func(view *Snapshot) {
-		if view.Problem = ""; err != nil {
-			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
-			return
-		}
-		view.SeenAt, view.Health, view.Members = time.Now(), health,
-			buildWatchedMembers(members.GetMembers(), health.Node)
-		view.Authorities = members.GetAuthorities()
-	})
-	return err
 }
 
 // Run polls the agent and follows its events until ctx ends.
@@ -125,7 +102,7 @@ func (w *Watcher) keepStreaming(
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
 		problem := rpc.ErrorText(err)
 		if forbidden {
-			problem = needsMonitorText
+			problem = describeMissingGrant(rpcauth.Monitor)
 		}
 		w.updateView(func(view *Snapshot) { note(view, problem) })
 		if forbidden {
@@ -167,7 +144,7 @@ func (w *Watcher) AskOnce(ctx context.Context) {
 	defer cancel()
 	w.askValues(ctx)
 	if !w.session.IsGranted(rpcauth.Monitor) {
-		w.updateView(func(view *Snapshot) { view.MissingEventsReason = needsMonitorText })
+		w.updateView(func(view *Snapshot) { view.MissingEventsReason = describeMissingGrant(rpcauth.Monitor) })
 		return // the agent would refuse and audit the call
 	}
 	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: true})

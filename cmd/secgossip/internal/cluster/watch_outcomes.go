@@ -33,7 +33,7 @@ func (w *Watcher) pollOutcomes(ctx context.Context) {
 // is possible, because the session has no client or a member is too old.
 func (w *Watcher) listUnfinishedEvents() (ids []outcome.ID) {
 	view := w.Snapshot()
-	if w.session.Operator == nil || len(view.Members) == 0 ||
+	if w.session.Operator == nil || view.SeenAt.IsZero() ||
 		checkVersions(outcome.MinVersion, view.memberViews()) != nil {
 		return nil
 	}
@@ -78,6 +78,10 @@ func (s Snapshot) mergeOutcomes(ids []outcome.ID, answers [][]HostOutcome) map[s
 func isEventFinished(event Event, hosts []HostOutcome, members []WatchedMember) bool {
 	if hosts == nil || time.Since(event.SeenAt) > time.Hour {
 		return hosts != nil
+	}
+	if len(members) == 0 { // the client may not list the members, so slow hosts get a minute
+		return time.Since(event.SeenAt) > time.Minute &&
+			!slices.ContainsFunc(hosts, func(h HostOutcome) bool { return h.judge().State.IsPending() })
 	}
 	return !slices.ContainsFunc(members, func(m WatchedMember) bool {
 		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h HostOutcome, name string) int {

@@ -59,6 +59,10 @@ func (w *Watcher) askValues(ctx context.Context) bool {
 		w.updateView(func(view *Snapshot) { view.ValuesNote = "values need a client with the grant monitor" })
 		return false // the agent would refuse and audit every attempt
 	}
+	if before.MembersNote != "" {
+		w.updateView(func(view *Snapshot) { view.ValuesNote = before.MembersNote })
+		return false
+	}
 	listed, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
 	if s.IsUnknownProcedure(err) {
 		w.updateView(func(view *Snapshot) { view.ValuesNote = "this agent is too old for values" })

@@ -2,6 +2,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,7 +46,7 @@ func (p *TopPage) HandleKey(key string) bool {
 
 // Lines returns the lines of the page, cut to its width and height.
 func (p TopPage) Lines() []string {
-	head := append(p.headLines(), p.valueLines()...)
+	head := slices.Concat(p.headLines(), []string{"", "GOSSIP KEY: " + p.keyText()}, p.valueLines())
 	forMembers := len(p.View.Members) + 1 // including the heading
 	events := p.changeLines(max(p.Height, 1+maxPipedChanges))
 	if p.Height > 0 {
@@ -67,21 +68,33 @@ func (p TopPage) Lines() []string {
 	return all
 }
 
+// keyText returns the age of the gossip key, and the number of hosts that use the key.
+func (p TopPage) keyText() string {
+	keys := p.View.Health.Keys
+	if keys.PrimaryEpoch == 0 {
+		return cmp.Or(p.View.KeysNote, "none yet")
+	}
+	age, unconfirmed := time.Duration(keys.AgeSeconds)*time.Second+p.Now.Sub(p.View.SeenAt), keys.ListUnconfirmed()
+	text := fmt.Sprintf("epoch %d for %s, used by %d of %d hosts",
+		keys.PrimaryEpoch, formatAge(age), len(keys.Nodes)-len(unconfirmed), len(keys.Nodes))
+	if len(unconfirmed) > 0 {
+		text += "; not confirmed: " + ListSomeHosts(unconfirmed, maxNamedHosts)
+	}
+	return text
+}
+
 func (p TopPage) headLines() []string {
 	h := p.View.Health
-	epoch := "no gossip key yet"
-	if h.Epoch > 0 {
-		epoch = fmt.Sprintf("epoch %d for %s",
-			h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.Now.Sub(p.View.SeenAt)))
+	title := fmt.Sprintf("%s at %s: %s", term.SafeText(h.Cluster), term.SafeText(h.Node), membersText(h.Members))
+	if p.View.MembersNote != "" {
+		title = "HEALTH: " + p.View.MembersNote
 	}
-	lines := []string{
-		fmt.Sprintf("%s at %s: %s; %s", term.SafeText(h.Cluster), term.SafeText(h.Node), membersText(h.Members), epoch),
-	}
+	lines := []string{title}
 	if p.View.Problem != "" {
 		return append(lines,
 			fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.Now.Sub(p.View.SeenAt)), term.SafeText(p.View.Problem)))
 	}
-	if calm := h.SummaryText(); calm != "" {
+	if calm := h.SummaryText(); calm != "" && p.View.MembersNote == "" {
 		lines = append(lines, calm)
 	}
 	word, problems := "WARNING: ", h.Warnings
@@ -128,6 +141,9 @@ func (p TopPage) failedRunLines() (lines []string) {
 func (p TopPage) memberLines(height int) []string {
 	if height <= 0 {
 		return nil
+	}
+	if p.View.MembersNote != "" {
+		return []string{"HOSTS: " + p.View.MembersNote}
 	}
 	shown, below := p.View.Members, 0
 	if more := len(shown) - (height - 1); more > 0 {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,15 +38,16 @@ type securityReader struct {
 }
 
 // ReadSecurity returns the tables of the page Security. A table that the client may not read has only a note. node is
-// the name of the agent.
+// the name of the agent, or empty if the client may not read it.
 func ReadSecurity(ctx context.Context, s *session.Session, node string) (tables []ui.Table) {
 	ctx, cancel := context.WithTimeout(ctx, 3*s.Timeout)
 	defer cancel()
+	node = cmp.Or(node, "the called host")
 	r := &securityReader{Session: s, ctx: ctx}
 	add := func(title string, read func(*ui.Table) error, grants ...rpcauth.Verb) {
 		table := ui.Table{Title: title}
 		// The agent would record a call without the grant as a refusal.
-		if len(grants) > 0 && !s.IsGranted(grants...) {
+		if !s.IsGranted(grants...) && (grants[0] != rpcauth.MembersRead || !s.HasSocket()) {
 			table.Note = fmt.Sprintf("this needs a client with the grant `%s`", grants[0])
 		} else if err := read(&table); connect.CodeOf(err) == connect.CodeUnimplemented {
 			table.Note = "the agent has an older version, which does not report this"
@@ -56,11 +58,11 @@ func ReadSecurity(ctx context.Context, s *session.Session, node string) (tables 
 	}
 	add("Key rotations of the last 7 days", r.readRotations, rpcauth.Admin)
 	add("Clients", r.readClients, rpcauth.Admin)
-	add("Certificates that end soon", r.readEndingCertificates)
+	add("Certificates that end soon", r.readEndingCertificates, rpcauth.MembersRead)
 	add("Open invitations at "+node, r.readInvitations, rpcauth.EnrollMint, rpcauth.TokenMint)
-	add("Evictions", r.readEvictions)
+	add("Evictions", r.readEvictions, rpcauth.MembersRead, rpcauth.NodeEvict)
 	add("Refused calls at "+node+" in the last 7 days", r.readRefusals, rpcauth.Admin)
-	add("Sandbox layers on "+node, r.readLayers)
+	add("Sandbox layers on "+node, r.readLayers, rpcauth.MembersRead)
 	return tables
 }
 
@@ -182,7 +184,7 @@ func (r *securityReader) readLayers(t *ui.Table) error {
 		layers = append(layers, &secgossipv1.Layer{Name: name, Enforced: !isMissing})
 	}
 	add("network process", layers)
-	if r.Operator != nil && r.Host == nil && !r.IsGranted(rpcauth.Monitor) {
+	if !r.HasSocket() && !r.IsGranted(rpcauth.Monitor) {
 		t.Note = "handlers need a client with the grant `monitor`"
 		return nil
 	}

@@ -22,10 +22,14 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 	view := ui.View{
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
 		SeenAt: current.SeenAt, Failure: current.Problem, CanFire: canFire,
-		Hosts:  lists.Convert(current.Members, pageHostOf),
+		Hosts: lists.Convert(current.Members, pageHostOf), HostsNote: current.MembersNote,
 		Values: current.ListReleases(), HasValues: current.HasValues, ValuesNote: current.ValuesNote,
-		Epoch: h.Epoch, EpochSince: current.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
-		Keeper: term.SafeText(h.Keeper), Log: current.WarningLines,
+		Key: ui.Key{
+			Epoch: h.Keys.PrimaryEpoch, CreatedAt: current.SeenAt.Add(-time.Duration(h.Keys.AgeSeconds) * time.Second),
+			Keeper: term.SafeText(h.Keys.Keeper), Note: current.KeysNote,
+			HostCount: len(h.Keys.Nodes), UnconfirmedNodes: h.Keys.ListUnconfirmed(),
+		},
+		Log: current.WarningLines,
 		Authorities: lists.Convert(current.Authorities, func(a *secgossipv1.Authority) ui.Authority {
 			return ui.Authority{
 				Name: term.SafeText(a.GetName()), Class: a.GetClass(),
@@ -35,18 +39,20 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 		}),
 	}
 	if current.MissingEventsReason != "" {
-		view.ChangesNote = "some events are missing: " + current.MissingEventsReason
+		view.ChangesNote = "events are missing: " + current.MissingEventsReason
 	}
 	ui.PlaceHosts(view.Hosts)
 	for i, p := range slices.Concat(h.Warnings, h.Advice) {
 		if p.IsUnanswered && len(p.Nodes) == 0 {
 			p.Nodes = h.SilentNodes
 		}
+		if len(p.Nodes) == 0 && (p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code) {
+			p.Nodes = []string{h.Node} // the view of the host has the output
+		}
 		view.Problems = append(view.Problems, ui.Problem{
 			What: term.SafeText(p.Description), Next: term.SafeLines(p.NextStep),
 			Nodes: lists.Convert(p.Nodes, term.SafeText),
 			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
-			IsFailedRun: p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code,
 		})
 	}
 	runs := 0

@@ -43,12 +43,14 @@ func (s *Session) UseHostSocket(hostSocket func() string) {
 	s.AgentServiceClient = socketRoutingClient{s.Host, clientCalls{s.AgentServiceClient}}
 }
 
+// HasSocket reports whether socketCalls use the host socket, where they need no grant.
+func (s *Session) HasSocket() bool { return s.Host != nil || s.Operator == nil }
+
 // IsUnknownProcedure reports whether err means that the agent is too old for a procedure of socketCalls. On its
 // socket, an agent answers an unknown procedure with "permission denied".
 func (s *Session) IsUnknownProcedure(err error) bool {
-	usesSocket := s.Host != nil || s.Operator == nil
 	code := connect.CodeOf(err)
-	return code == connect.CodeUnimplemented || usesSocket && code == connect.CodePermissionDenied
+	return code == connect.CodeUnimplemented || s.HasSocket() && code == connect.CodePermissionDenied
 }
 
 // socketRoutingClient is an RPC client that sends socketCalls through the host socket, and all other calls through the

@@ -151,6 +151,9 @@ func rolloutView(cluster string, hosts int, isRolledBack bool) View {
 		}
 		states = append(states, latest)
 	}
+	if !isRolledBack {
+		view.Problems = []Problem{{What: "web-2: handler 0 failed", Nodes: []string{"web-2"}}}
+	}
 	PlaceHosts(view.Hosts)
 	view.Values = []activity.Value{{Name: "deploy", Text: "v1", Client: "ci", Time: night}}
 	view.Values[0].SetHosts(states)
@@ -160,6 +163,8 @@ func rolloutView(cluster string, hosts int, isRolledBack bool) View {
 
 func TestPageWorksInABrowser(t *testing.T) {
 	c := openConsole(t)
+	showHostsKeyAndEvents(c)
+	nameMissingGrants(c)
 	followFailureAndRollback(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
@@ -171,7 +176,9 @@ func TestPageWorksInABrowser(t *testing.T) {
 func followFailureAndRollback(c *console) {
 	c.load(rolloutView("shop", 3, false), 1280)
 	c.Await("!location.href.includes('key')")
-	c.awaitText(".health", "deploy v2 failed on web-2")
+	c.awaitText(".health", "web-2: handler 0 failed")
+	c.Await("document.querySelector('h3 a').offsetHeight < 32") // the name has one line
+	c.awaitText(".releases code", "secgossip set --wait deploy v1")
 	c.awaitText(".groups", "v2Failedweb-2v1In syncweb-1web-3")
 	c.Await("!document.body.textContent.includes('level=WARN')")
 
@@ -211,7 +218,8 @@ func followFailureAndRollback(c *console) {
 func searchManyHostsOnAPhone(c *console) {
 	c.load(rolloutView("fleet", 500, false), 390)
 	c.awaitText(".groups", "491 more hosts")
-	c.Await("document.querySelector('.recent li').getBoundingClientRect().bottom < innerHeight")
+	c.awaitText(".members .more", "492 left")
+	c.Await("document.querySelector('.key').getBoundingClientRect().bottom < innerHeight")
 	c.visitAllViews("web-2", "deploy", "first", "document.documentElement.scrollWidth <= innerWidth")
 
 	c.openTab("Cluster")
@@ -245,6 +253,7 @@ func showHostileTexts(c *console) {
 			Name: attack, Status: "alive", Detail: attack, IsExpected: true, Tags: map[string]string{attack: long},
 		}},
 		Values:      []activity.Value{{Name: attack, Text: long, Client: attack, Time: now}},
+		Key:         Key{Epoch: 1, CreatedAt: now, Keeper: attack, HostCount: 1, UnconfirmedNodes: []string{attack}},
 		Authorities: []Authority{{Name: attack, ExpiresAt: now}},
 		Changes: activity.Merge([]activity.Change{{
 			ID: attack, Kind: activity.KindValue, Name: attack, Text: long, Client: attack, Time: now,

@@ -9,13 +9,14 @@ import (
 // View holds the state of the cluster that the page shows.
 type View struct {
 	Cluster string    `json:"cluster"`
-	Node    string    `json:"node"`    // host of the agent that answers
-	SeenAt  time.Time `json:"seen"`    // time of the agent's last answer
-	Failure string    `json:"failure"` // why the agent does not answer; usually empty
+	Node    string    `json:"node"`          // host of the agent that answers
+	SeenAt  time.Time `json:"seen,omitzero"` // time of the agent's last answer
+	Failure string    `json:"failure"`       // why the agent does not answer; usually empty
 	CanFire bool      `json:"can_fire"`
 
-	Problems []Problem `json:"problems"` // the most urgent first
-	Hosts    []Host    `json:"hosts"`    // hosts with problems first
+	Problems  []Problem `json:"problems"`   // the most urgent first
+	Hosts     []Host    `json:"hosts"`      // hosts with problems first
+	HostsNote string    `json:"hosts_note"` // why Hosts, Problems and Authorities are missing
 
 	Values      []activity.Value  `json:"values"`
 	HasValues   bool              `json:"has_values"`  // false until the hosts have answered
@@ -23,21 +24,28 @@ type View struct {
 	Changes     []activity.Change `json:"changes"`     // newest first
 	ChangesNote string            `json:"changes_note"`
 
-	Epoch       uint64      `json:"epoch"`
-	EpochSince  time.Time   `json:"epoch_since"`
-	Keeper      string      `json:"keeper"` // the keeper that rotates gossip keys
+	Key         Key         `json:"key"`
 	Authorities []Authority `json:"authorities"`
 	Log         []string    `json:"log"` // warnings of the agent, newest first
 }
 
+// Key describes the gossip key that the agent uses.
+type Key struct {
+	Epoch            uint64    `json:"epoch"` // number of the key; 0 if the agent has no key yet
+	CreatedAt        time.Time `json:"created"`
+	Keeper           string    `json:"keeper"`      // the keeper that rotates gossip keys
+	HostCount        int       `json:"hosts"`       // number of hosts that should use the key
+	UnconfirmedNodes []string  `json:"unconfirmed"` // hosts that are not known to use the key
+	Note             string    `json:"note"`        // why the other fields are missing
+}
+
 // Problem is a warning or an advice of `secgossip status`. Its texts mark commands with backticks.
 type Problem struct {
-	What        string    `json:"what"`
-	Next        string    `json:"next"`
-	Nodes       []string  `json:"nodes"`
-	Since       time.Time `json:"since,omitzero"`
-	IsAdvice    bool      `json:"advice"`
-	IsFailedRun bool      `json:"failed_run"` // a Change may report the same failure
+	What     string    `json:"what"`
+	Next     string    `json:"next"`
+	Nodes    []string  `json:"nodes"`
+	Since    time.Time `json:"since,omitzero"`
+	IsAdvice bool      `json:"advice"`
 }
 
 // Host is a member of the cluster.

@@ -24,6 +24,8 @@ import {runList} from './runs.js';
 import {addressOf, call, getOption, redraw, setOption} from './state.js';
 import {timelineCard} from './timeline.js';
 
+const urgency = ['failed', 'running', 'repaired', 'done', 'gone'];
+
 export const titleOf = change => (change.name + ' ' + change.text).trim();
 
 export const nodesOf = (change, state) =>
@@ -38,15 +40,17 @@ function describeResult(change) {
         ? 'Still down'
         : '';
   }
-  const [failed, repaired, running, done] = ['failed', 'repaired', 'running', 'done'].map(state =>
-    nodesOf(change, state),
-  );
+  if (!change.runs) return change.kind === 'event' ? 'No host has reported a run.' : '';
+  const [failed, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
+  const reasons = [...new Set(change.runs.filter(run => run.state === 'failed').map(run => run.reason))];
+  const reason = reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
   const delay = change.end ? ' after ' + formatPeriod(change.time, change.end) : '';
   const doneHosts = done.length > 2 || change.partial ? plural(done.length, 'host') : listNames(done);
   return [
-    failed.length && `Failed on ${listNames(failed)}.`,
+    failed.length && `Failed on ${listNames(failed)}${reason}.`,
     repaired.length && `Failed on ${listNames(repaired)}, repaired${delay}.`,
     running.length && `In progress on ${listNames(running)}.`,
+    gone.length && `Not done on ${listNames(gone)} (no longer in the cluster).`,
     done.length && `Done on ${change.partial ? 'at least ' : ''}${doneHosts}.`,
   ]
     .filter(Boolean)
@@ -118,8 +122,6 @@ export function changesView(view) {
     ),
   ];
 }
-
-const urgency = ['failed', 'running', 'repaired', 'done', 'gone'];
 
 function describeRun(run) {
   const repair =

@@ -3,7 +3,8 @@
 import {h} from './dom.js';
 import {count, formatRoundTrip} from './format.js';
 import {expiry} from './hosts.js';
-import {age, badge, card, empty, facts, firstOf, heading, hostLink, isLive, search, searchBox, table} from './parts.js';
+import {keyCard} from './key.js';
+import {badge, card, empty, firstOf, heading, isLive, note, search, searchBox, table} from './parts.js';
 import {getOption, setOption} from './state.js';
 
 // The map appears only if hosts are further apart than this, in seconds. Within one region, it is useless.
@@ -90,30 +91,21 @@ function mapCard(view) {
   );
 }
 
+const authorityRow = a => [
+  a.class + a.name + a.until,
+  a.name,
+  a.class === 'root' ? 'root key' : 'keeper',
+  a.evicted ? badge('evicted') : expiry(a),
+];
+
 export const clusterView = view => [
   heading('Cluster'),
-  h(
-    'section.card',
-    facts([
-      ['Name', view.cluster],
-      ['Gossip key', view.epoch ? [`number ${view.epoch}, created `, age(view.epoch_since)] : 'none yet'],
-      ['Acting keeper', view.keeper ? hostLink(view.keeper) : h('span.bad', 'none')],
-      ['Seen from', hostLink(view.node)],
-    ]),
-  ),
+  keyCard(view),
   card(
     'certificates',
     'Certificate authorities',
     null,
-    table(
-      ['Name', 'Role', 'Ends'],
-      view.authorities.map(a => [
-        a.class + a.name + a.until,
-        a.name,
-        a.class === 'root' ? 'root key' : 'keeper',
-        a.evicted ? badge('evicted') : expiry(a),
-      ]),
-    ),
+    note(view.hosts_note) || table(['Name', 'Role', 'Ends'], view.authorities.map(authorityRow)),
   ),
   mapCard(view),
 ];
@@ -121,7 +113,7 @@ export const clusterView = view => [
 export const logView = view => [
   heading(
     'Log',
-    h('p.soft', `Warnings and refused calls of the agent on ${view.node}, newest first.`),
+    h('p.soft', `Warnings and refused calls of the agent on ${view.node || 'the called host'}, newest first.`),
     searchBox('Search the log', 'Search'),
   ),
   h(

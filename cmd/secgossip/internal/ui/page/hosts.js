@@ -3,7 +3,7 @@
 import {changeList} from './changes.js';
 import {h} from './dom.js';
 import {compareText, count, formatDate, formatPeriod, formatRoundTrip, plural} from './format.js';
-import {listProblems, problemList} from './overview.js';
+import {listProblems, problemList} from './health.js';
 import {
   age,
   badge,
@@ -43,7 +43,13 @@ const tagList = host =>
         tagsOf(host).map(tag => h('span.tag', {title: tag}, tag)),
       )
     : '–';
-const roundTrip = host => formatRoundTrip(host.rtt_s) + (host.path && host.path !== 'udp' ? ` (${host.path})` : '');
+
+export const hostTitle = host => [hostLink(host.name), host.keeper && badge('', 'keeper')];
+
+export const roundTrip = (view, host) =>
+  host.name === view.node
+    ? h('span.soft', 'this host')
+    : formatRoundTrip(host.rtt_s) + (host.path && host.path !== 'udp' ? ` (${host.path})` : '');
 
 export const expiry = item =>
   !item.until
@@ -62,9 +68,9 @@ const valueCell = host =>
       );
 
 // listColumns returns the title, the cell and the sort key of each column.
-function listColumns(values) {
+function listColumns(view, values) {
   return [
-    ['Host', host => [hostLink(host.name), host.keeper && badge('', 'keeper')], host => host.name],
+    ['Host', hostTitle, host => host.name],
     [
       'Status',
       host => [hostStatus(host), !isLive(host) && host.since && h('span.since', age(host.since))],
@@ -79,12 +85,13 @@ function listColumns(values) {
       ]),
     ['Address', host => host.address || '–', host => host.address],
     ['Tags', tagList, host => tagsOf(host).join()],
-    ['Round trip', roundTrip, host => String(Math.round((host.rtt_s ?? 1e3) * 1e6))],
+    ['Round trip', host => roundTrip(view, host), host => String(Math.round((host.rtt_s ?? 1e3) * 1e6))],
     ['Agent', host => release(host.version), host => host.version],
   ];
 }
 
 export function hostsView(view) {
+  if (view.hosts_note) return [heading('Hosts'), h('section.card', note(view.hosts_note))];
   const values = view.values
     .filter(v => v.hosts.length)
     .sort((a, b) => compareText(a.name, b.name))
@@ -102,7 +109,7 @@ export function hostsView(view) {
     ].join(' '),
   );
 
-  const columns = listColumns(values),
+  const columns = listColumns(view, values),
     order = getOption('sort'),
     direction = order.startsWith('-') ? -1 : 1;
   const sorted = columns.find(([title]) => title === order.replace(/^-/, ''));
@@ -167,18 +174,19 @@ export function hostView(view, name) {
   const host = view.hosts.find(host => host.name === name),
     changes = changesOf(view, name);
   const history = card('history', 'History', null, firstOf('changes', changes, 10, changeList));
+  if (view.hosts_note) return [heading(name), h('section.card', note(view.hosts_note)), history];
   if (!host) return changes.length ? [heading(name, badge('gone')), history] : null;
   const problems = listProblems(view, name);
   const values = view.values.flatMap(v => v.hosts.filter(entry => entry.node === name).map(entry => [v.name, entry]));
   return [
     heading(name, hostStatus(host), host.keeper && badge('', 'keeper')),
-    problems.length > 0 && h('section.card.health.alarm', problemList(view, problems)),
+    problems.length > 0 && h('section.card.health.alarm', problemList(problems)),
     h(
       'section.card',
       facts([
         ['Address', host.address || '–'],
         host.since && [isLive(host) ? 'In contact for' : 'Absent for', formatPeriod(host.since, Date.now())],
-        ['Round trip', name === view.node ? 'this host' : roundTrip(host)],
+        ['Round trip', roundTrip(view, host)],
         ['Agent', host.version || '–'],
         ['Certificate ends', expiry(host)],
         ['Key', h('span', {title: host.key}, host.key.slice(0, 16) || '–')],
@@ -191,18 +199,16 @@ export function hostView(view, name) {
       'div.columns',
       h(
         'div.stack',
-        card(
-          'values',
-          'Values',
-          null,
-          values.length
-            ? table(
-                ['Name', 'Latest run', 'State'],
-                values.map(([value, entry]) => [value, valueLink(value), release(entry.value), stateOfHost(entry)]),
-              )
-            : !view.values_note && empty('This host runs no value.'),
-          note(view.values_note),
-        ),
+        values.length > 0 &&
+          card(
+            'values',
+            'Values',
+            null,
+            table(
+              ['Name', 'Latest run', 'State'],
+              values.map(([value, entry]) => [value, valueLink(value), release(entry.value), stateOfHost(entry)]),
+            ),
+          ),
         card('runs', 'Latest runs and their output', null, runList(view, name)),
       ),
       history,

@@ -4,8 +4,9 @@ import {changeView, changesView} from './changes.js';
 import {clusterView, logView} from './cluster.js';
 import {h, update} from './dom.js';
 import {formatAge, second} from './format.js';
+import {listProblems} from './health.js';
 import {hostView, hostsView} from './hosts.js';
-import {countProblems, overview} from './overview.js';
+import {overview} from './overview.js';
 import {empty, heading} from './parts.js';
 import {securityView} from './security.js';
 import {addressOf, call, readAddress} from './state.js';
@@ -29,12 +30,12 @@ let view,
 function show() {
   const [path, item] = readAddress().parts;
   const [, title, listView, itemView] = tabs.find(([tab]) => tab === path) ?? [];
-  const problems = view ? countProblems(view) : 0;
+  const problems = view ? listProblems(view).length : 0;
   update(
     header,
     h(
       'div.bar',
-      h('a.brand', {href: addressOf()}, h('img', {src: 'icon.svg', alt: ''}), view?.cluster ?? 'secgossip'),
+      h('a.brand', {href: addressOf()}, h('img', {src: 'icon.svg', alt: ''}), view?.cluster || 'secgossip'),
       h(
         'nav',
         tabs.map(([tab, name]) =>
@@ -46,7 +47,7 @@ function show() {
           ),
         ),
       ),
-      view && h('p.source', `Seen from ${view.node} · UTC`),
+      view && h('p.source', view.node && `Seen from ${view.node} · `, 'UTC'),
     ),
   );
 
@@ -73,8 +74,8 @@ async function poll() {
   try {
     const fresh = await call('view');
     for (const list of ['problems', 'hosts', 'values', 'changes', 'authorities', 'log']) fresh[list] ??= [];
-    if (fresh.node) view = fresh; // the agent has answered at least once
-    failure = fresh.node ? '' : fresh.failure;
+    if (fresh.seen) view = fresh; // the agent has answered at least once
+    failure = fresh.seen ? '' : fresh.failure;
   } catch (error) {
     failure = error.message;
     if (view) view.failure = failure;

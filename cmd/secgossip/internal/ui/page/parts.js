@@ -43,7 +43,7 @@ export const icon = state =>
   );
 export const badge = (state, label = labelOf(state)) => h('span.badge', {class: toneOf(state)}, label);
 
-export const isFinished = item => item.state === 'in sync' || item.state === 'done';
+export const isFinished = item => item.state === 'in sync';
 export const isLive = host => ['alive', 'suspect', 'leaving'].includes(host.status);
 
 // hostStatus shows whether a host answers. A host that has left for good is no problem.

@@ -2,7 +2,8 @@
 
 import {h} from './dom.js';
 import {second} from './format.js';
-import {age, card, empty, facts, firstOf, heading, hostLink, note, table} from './parts.js';
+import {keyCard} from './key.js';
+import {card, empty, firstOf, heading, note, table} from './parts.js';
 import {call, redraw} from './state.js';
 
 const pause = 15 * second;
@@ -39,13 +40,7 @@ export function securityView(view) {
   if (performance.now() >= nextCall && !document.hidden) refresh();
   return [
     heading('Security'),
-    h(
-      'section.card',
-      facts([
-        ['Gossip key', view.epoch ? [`number ${view.epoch}, created `, age(view.epoch_since)] : 'none yet'],
-        ['Acting keeper', view.keeper ? hostLink(view.keeper) : h('span.bad', 'none')],
-      ]),
-    ),
+    keyCard(view),
     note(answer.error),
     answer.tables?.map(tableCard) ?? (!answer.error && empty('Asking the agent …')),
   ];

@@ -49,7 +49,7 @@ function listRows(view, {name, node, isAboutValue}) {
           ? toneOf(band.state)
           : band.end < Infinity
             ? 'soft'
-            : !value?.value || value.value === band.text
+            : value?.value === band.text
               ? 'good'
               : 'warn';
     });
@@ -137,10 +137,10 @@ function drawRows(rows, begin, end) {
   return [h('ol', rows.map(drawRow)), h('div.axis', {'aria-hidden': 'true'}, ticks.map(drawTick))];
 }
 
-// timelineCard returns the timeline, or null if nothing has happened. options.name selects the value for the bands.
+// timelineCard returns the timeline, or null without a release. options.name selects the value for the bands.
 export function timelineCard(view, options) {
   const rows = listRows(view, options);
-  if (!rows.length) return null;
+  if (!options.name || !rows.length) return null;
   const [begin, end] = choosePeriod(rows, options);
   for (const row of rows) {
     for (const list of ['bands', 'marks', 'absences']) {
@@ -150,7 +150,7 @@ export function timelineCard(view, options) {
     row.isFirst = rows.length > maxRows && itemsOf(row).some(item => isFailure(item.state));
   }
   rows.sort((a, b) => b.isFirst - a.isFirst || compareText(a.name, b.name));
-  const aside = h('span.soft', options.name && `${options.name} · `, 'long pauses are shortened');
+  const aside = h('span.soft', `${options.name} · long pauses are shortened`);
   return card(
     'timeline',
     'Timeline',

@@ -3,7 +3,6 @@
 import {changeList} from './changes.js';
 import {h} from './dom.js';
 import {compareText, count, formatPeriod, plural} from './format.js';
-import {noValues} from './overview.js';
 import {
   age,
   badge,
@@ -20,6 +19,7 @@ import {
   table,
   toneOf,
   valueLink,
+  withCode,
 } from './parts.js';
 import {runList} from './runs.js';
 import {addressOf} from './state.js';
@@ -30,10 +30,7 @@ const maxGroups = 5,
   maxOutputs = 3,
   maxEarlier = 3;
 
-const origin = value =>
-  value.value
-    ? [`Set by ${value.set_by}${value.client_evicted ? ' (evicted)' : ''}, `, age(value.set_at)]
-    : 'No value is stored';
+const origin = value => [`Set by ${value.set_by}${value.client_evicted ? ' (evicted)' : ''}, `, age(value.set_at)];
 
 // groupList shows a bar and one row for each group of hosts that have the same text and state.
 function groupList(value) {
@@ -69,11 +66,11 @@ function groupList(value) {
 
 function progress(value) {
   const share = `${count(value.hosts.filter(isFinished).length)} of ${plural(value.hosts.length, 'host')}`;
-  return value.hosts.length > 0 && h('span.soft', share, value.value ? ' in sync' : ' done');
+  return value.hosts.length > 0 && h('span.soft', share, ' in sync');
 }
 
 const valueTitle = value =>
-  h('div.title', h('h3', valueLink(value.name), value.value && release(value.value)), progress(value));
+  h('div.title', h('h3', valueLink(value.name), release(value.value)), progress(value));
 
 // earlierTexts shows the texts that no host runs any more, each with the result of its latest change.
 function earlierTexts(view, value) {
@@ -92,6 +89,29 @@ function earlierTexts(view, value) {
   return earlier.length > 0 && h('p.earlier.soft', 'Earlier:', earlier.slice(0, maxEarlier).map(link));
 }
 
+// rollbackCommand returns the command that sets the text from before a change, or null if the shell would need quotes.
+function rollbackCommand(view, {name, text}) {
+  const stored = view.values.find(v => v.name === name)?.value;
+  const earlier =
+    stored !== text
+      ? stored
+      : view.changes.find(c => c.kind === 'value' && c.name === name && c.state === 'done' && c.text !== text)?.text;
+  const isPlain = word => /^\w[\w.:/@+-]*$/.test(word ?? '');
+  return isPlain(name) && isPlain(earlier) ? `secgossip set --wait ${name} ${earlier}` : null;
+}
+
+// failureLine links the latest change that has left a host in a failed state, and shows the way back.
+function failureLine(view, value) {
+  const change = view.changes.find(c => c.name === value.name && c.runs?.some(r => r.latest && r.state === 'failed'));
+  if (!change) return null;
+  const rollback = rollbackCommand(view, change);
+  return h(
+    'p.soft',
+    h('a', {href: addressOf('changes', change.id)}, 'Show output'),
+    rollback && [' · to roll back, run ', h('code', rollback)],
+  );
+}
+
 export const valueSummary = (view, value) =>
   h(
     'article.value',
@@ -99,10 +119,22 @@ export const valueSummary = (view, value) =>
     valueTitle(value),
     h('p.soft', origin(value)),
     groupList(value),
+    failureLine(view, value),
     earlierTexts(view, value),
   );
 
 export const valueLine = value => h('article.value.short', {key: value.name}, valueTitle(value));
+
+const noValues = view =>
+  !view.values.length &&
+  !view.values_note &&
+  (view.has_values
+    ? empty(
+        withCode(
+          'No value is set. After `secgossip set --rolling 1 deploy v1.0`, each host and its release appear here.',
+        ),
+      )
+    : empty('Asking the hosts …'));
 
 export const valuesView = view => [
   heading('Values', h('p.soft', 'A value is a text, such as a release, that each host passes to its handler.')),
@@ -149,7 +181,7 @@ export function valueView(view, name) {
   const unsettled = runs.filter(run => run.state !== 'done');
   const shownRuns = unsettled.length ? unsettled.slice(0, maxOutputs) : runs.slice(0, 1);
   return [
-    heading([name, ' ', value.value && release(value.value)], h('p.soft', origin(value))),
+    heading([name, ' ', release(value.value)], h('p.soft', origin(value))),
     h(
       'div.columns',
       card('hosts', 'Hosts', progress(value), firstOf('hosts', hosts, 10, hostTable), note(view.values_note)),

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// AskStatus fetches the health and the members once, and updates the view. It omits the parts that the client may
+// not read, because the agent would refuse and audit each call.
+func (w *Watcher) AskStatus(ctx context.Context) error {
+	membersNote := findMissingGrant(w.session, rpcauth.MembersRead)
+	keysNote := findMissingGrant(w.session, rpcauth.KeysRead, rpcauth.KeysRotate)
+	health, members, err := readGrantedHealth(ctx, w.session, membersNote == "", keysNote == "")
+	if members != nil {
+		w.askRevocations(ctx, health)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	w.updateView(func(view *Snapshot) {
+		if view.Problem = ""; err != nil {
+			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
+			return
+		}
+		view.SeenAt, view.Health, view.Members = time.Now(), health,
+			buildWatchedMembers(members.GetMembers(), health.Node)
+		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
+	})
+	return err
+}
+
+// readGrantedHealth returns the parts of the health that the client may read. It always makes a call, so that a lost
+// agent causes an error. A client that may read nothing gets the agent's refusal.
+func readGrantedHealth(
+	ctx context.Context, s *session.Session, canReadMembers, canReadKeys bool,
+) (Health, *secgossipv1.ListMembersResponse, error) {
+	switch {
+	case !canReadMembers && canReadKeys:
+		keys, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListKeys, new(secgossipv1.ListKeysRequest))
+		return Health{Node: keys.GetNode(), Keys: KeysStatusOf(keys, time.Now())}, nil, err
+	case !canReadMembers && s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor):
+		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
+		return Health{}, nil, err
+	}
+	return readHealth(ctx, s, canReadKeys)
+}
+
+// findMissingGrant returns a note that names the first verb, or "" if any verb or the host socket allows the call.
+func findMissingGrant(s *session.Session, verbs ...rpcauth.Verb) string {
+	if s.HasSocket() || s.IsGranted(verbs...) {
+		return ""
+	}
+	return describeMissingGrant(verbs[0])
+}
+
+func describeMissingGrant(verb rpcauth.Verb) string {
+	return "this needs a client with the grant " + string(verb)
+}

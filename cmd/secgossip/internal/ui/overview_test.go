@@ -1,0 +1,52 @@
+package ui
+
+import (
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+)
+
+// This file holds the steps of TestPageWorksInABrowser for a cluster without releases.
+
+func showHostsKeyAndEvents(c *console) {
+	now := time.Now()
+	view := View{
+		Cluster: "new", Node: "a", SeenAt: now, HasValues: true,
+		Hosts: []Host{
+			{Name: "a", Status: "alive", Detail: "alive", IsExpected: true},
+			{Name: "b", Status: "alive", Detail: "alive", IsExpected: true, RTT: new(0.012)},
+			{Name: "c", Status: "failed", Detail: "failed", IsExpected: true},
+		},
+		Problems:    []Problem{{What: "no answer from c"}},
+		Key:         Key{Epoch: 7, CreatedAt: now.Add(-3 * time.Hour), HostCount: 3, UnconfirmedNodes: []string{"c"}},
+		Authorities: []Authority{{Name: "d", Class: "issuer", IsEvicted: true}},
+	}
+	c.load(view, 1280)
+	c.awaitText(".members tbody", "cfailed–aalivethis hostbalive12.0 ms")
+	c.awaitText(".key", "Created3 h agoUsed by2 of 3 hosts")
+	c.awaitText(".recent", "No events")
+
+	// The handler was deleted, so the agent reports no problem for its failure.
+	view.Cluster, view.Changes = "used", []activity.Change{{
+		ID: "1", Kind: activity.KindEvent, Name: "greet", Client: "dana", Time: now, State: activity.Failed,
+		Runs: []activity.Run{{Node: "b", State: activity.Failed, Reason: "exit code 1", Begin: now, IsLatest: true}},
+	}}
+	c.load(view, 1280)
+	c.awaitText(".recent", "greetby dana")
+	c.awaitText(".recent", "Failed on b (exit code 1).")
+	c.awaitText("h1", "1 problem")
+	c.awaitCount(".releases, .timeline", 0)
+	c.openTab("Cluster")
+	c.awaitText(".certificates", "dkeeperEvicted")
+}
+
+func nameMissingGrants(c *console) {
+	c.load(View{
+		Cluster: "hidden", SeenAt: time.Now(),
+		HostsNote: "needs members:read", Key: Key{Note: "needs keys:read"}, ChangesNote: "needs monitor",
+	}, 1280)
+	c.awaitText("h1", "The health is not known")
+	c.awaitText(".members", "members:read")
+	c.awaitText(".key", "keys:read")
+	c.awaitText(".recent", "monitor")
+}
