@@ -22,7 +22,7 @@ async function refresh() {
 
 const tableCard = ({title, columns, rows, note: text}, number) =>
   card(
-    'security-' + number,
+    'labeled security-' + number,
     title,
     null,
     rows

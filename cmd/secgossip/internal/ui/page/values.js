@@ -126,24 +126,23 @@ export const valueSummary = (view, value) =>
 export const valueLine = value => h('article.value.short', {key: value.name}, valueTitle(value));
 
 const noValues = view =>
-  !view.values.length &&
-  !view.values_note &&
-  (view.has_values
-    ? empty(
-        withCode(
-          'No value is set. After `secgossip set --rolling 1 deploy v1.0`, each host and its release appear here.',
-        ),
-      )
-    : empty('Asking the hosts …'));
+  empty(
+    view.has_values
+      ? withCode('No value is set. After `secgossip set NAME TEXT`, each host and its release appear here.')
+      : 'Asking the hosts …',
+  );
 
 export const valuesView = view => [
   heading('Values', h('p.soft', 'A value is a text, such as a release, that each host passes to its handler.')),
-  h(
-    'div.tiles',
-    view.values.map(value => h('section.card', {key: value.name}, valueSummary(view, value))),
-  ),
-  noValues(view),
-  note(view.values_note),
+  view.values.length
+    ? [
+        h(
+          'div.tiles',
+          view.values.map(value => h('section.card', {key: value.name}, valueSummary(view, value))),
+        ),
+        note(view.values_note),
+      ]
+    : h('section.card', note(view.values_note) || noValues(view)),
 ];
 
 // stateOfHost shows the state of one value on one host, with its reason.
