@@ -1,5 +1,5 @@
-// Command picture takes the picture of `secgossip ui` for the README. It starts five agents, deploys two releases,
-// and then a broken release.
+// Command picture takes the picture of `secgossip ui` for the README. It starts three agents, rotates the key,
+// and fires some events.
 package main
 
 import (
@@ -33,14 +33,7 @@ func main() {
 
 const (
 	keeper = "web-1"
-	hosts  = 5
-
-	// deployScript takes some time, so that the timeline shows the steps of a rollout.
-	deployScript = `#!/bin/sh
-read -r release
-sleep 1
-if [ "$release" = v1.3.0 ]; then echo "cannot open the database" >&2; exit 1; fi
-`
+	hosts  = 3
 )
 
 func writePicture(ctx context.Context, bin, out string) (err error) {
@@ -59,7 +52,7 @@ func writePicture(ctx context.Context, bin, out string) (err error) {
 	if err := startCluster(ctx, l, nodes); err != nil {
 		return err
 	}
-	if err := deployReleases(ctx, l, nodes[0]); err != nil {
+	if err := useCluster(ctx, l, nodes[0]); err != nil {
 		return err
 	}
 	screenshot, err := takeScreenshot(ctx, l, nodes[0])
@@ -74,10 +67,10 @@ func writePicture(ctx context.Context, bin, out string) (err error) {
 }
 
 func startCluster(ctx context.Context, l *lab.Lab, nodes []*lab.Node) error {
-	err := errors.Join(l.WriteProgram("deploy", deployScript), l.Init(ctx, "shop", keeper),
-		l.IssueClient(ctx, keeper, "ci", "event:deploy"))
+	err := errors.Join(l.WriteProgram("echo", "#!/bin/sh\ncat\n"), l.Init(ctx, "prod", keeper),
+		l.IssueClient(ctx, keeper, "dana", "event:*"), l.IssueClient(ctx, keeper, "ci", "event:*"))
 	for i, node := range nodes {
-		node.Flags = []string{"--event-handler", "set:deploy,user:deploy=" + l.Program("deploy")}
+		node.Flags = []string{"--event-handler", "user=" + l.Program("echo")}
 		if i > 0 && err == nil {
 			node.Flags = append(node.Flags, "--join", nodes[0].Gossip)
 			err = l.IssueNode(ctx, keeper, node.Name)
@@ -93,17 +86,19 @@ func startCluster(ctx context.Context, l *lab.Lab, nodes []*lab.Node) error {
 	return l.AwaitAlive(ctx, keeper, nodes)
 }
 
-func deployReleases(ctx context.Context, l *lab.Lab, at *lab.Node) error {
-	for _, release := range []string{"v1.2.3", "v1.2.4"} {
-		if _, err := l.Ask(ctx, "ci", at, "set", "--rolling", "1", "deploy", release); err != nil {
-			return err
-		}
+// useCluster rotates the key and fires the events.
+func useCluster(ctx context.Context, l *lab.Lab, at *lab.Node) error {
+	run := func(client string, args ...string) error {
+		_, err := l.Ask(ctx, client, at, args...)
+		return err
 	}
-	_, err := l.Ask(ctx, "ci", at, "set", "--rolling", "1", "deploy", "v1.3.0")
-	if stopped, ok := errors.AsType[*lab.CommandError](err); !ok || stopped.Code != 1 {
-		return fmt.Errorf("broken release: got %v, want exit code 1", err)
-	}
-	return nil
+	return errors.Join(
+		run(keeper, "keys", "rotate"),
+		run("ci", "event", "--wait=done", "reload", "nginx"),
+		run("dana", "event", "--wait=done", "--node", "web-2", "restart", "worker"),
+		run("ci", "event", "--wait=done", "flush-cache"),
+		run("dana", "event", "--wait=done", "greet", "world"),
+	)
 }
 
 // takeScreenshot starts `secgossip ui`, and returns its first screen as PNG.
@@ -131,11 +126,11 @@ func takeScreenshot(ctx context.Context, l *lab.Lab, at *lab.Node) ([]byte, erro
 	b.Resize(width, width, scale)
 	b.SetColorScheme("light")
 	b.Visit(page.URL)
-	b.Await("document.querySelector('.timeline .band.bad')")
-	// The timeline needs a moment, until the band of the failure has room for its label.
-	b.Await("document.querySelector('.timeline .band.bad').offsetWidth > 110")
+	b.Await("document.querySelectorAll('.recent .icon.good').length === 4")
+	b.Await("document.querySelector('.members').innerText.match(/ ms/g).length === 2")
+	b.Await("!document.body.innerText.includes('just now')")
 	b.Await(fmt.Sprintf("!document.body.innerText.includes(%q)", l.Path))
-	edge := b.Evaluate("document.querySelector('.timeline').getBoundingClientRect().bottom")
+	edge := b.Evaluate("document.querySelector('.columns').getBoundingClientRect().bottom")
 	bottom, _ := strconv.ParseFloat(edge, 64) // Close reports an error of the browser
 	b.Resize(width, int(bottom)+margin, scale)
 	return b.Screenshot(), b.Close()
