@@ -20,7 +20,7 @@ const (
 	KindValue Kind = "value" // a value, or an event whose name has a stored value
 	KindEvent Kind = "event"
 	KindHost  Kind = "host"  // Name is the host
-	KindOther Kind = "other" // a query or a new gossip key
+	KindOther Kind = "other" // a query, a new gossip key or the eviction of a client
 )
 
 // State is the state of a Run, a Change or a HostValue. It is the label of a verdict, or follows from several verdicts.
@@ -34,7 +34,7 @@ const (
 	Repaired State = "repaired" // failed, and a later run for the value has succeeded or the host has returned
 	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
 	Stopped  State = "stopped"  // the agent was stopped on purpose
-	Evicted  State = "evicted"  // the host was evicted or banned
+	Evicted  State = "evicted"  // the host or the client was evicted or banned
 )
 
 // Run is the result of one host for one value or event.

@@ -59,7 +59,7 @@ func (s Snapshot) ListChanges() []activity.Change {
 	for i, c := range merged {
 		merged[i].IsPartial = s.MembersNote != "" || s.mayLackRuns(c)
 	}
-	changes := slices.Concat(merged, activity.ListAbsences(past, present), others)
+	changes := slices.Concat(merged, activity.ListAbsences(past, present), s.listClientEvictions(), others)
 	activity.SortChanges(changes)
 	return changes
 }

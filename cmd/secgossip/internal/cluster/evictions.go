@@ -14,7 +14,7 @@ import (
 const (
 	// revocationReason is the reason of a gossip key that is part of an eviction. Such a key gets no row.
 	revocationReason = "revocation"
-	// evictionPeriod is how long the eviction of a forgotten host has a row. It equals the agent's history.
+	// evictionPeriod is how long the eviction of a client or a forgotten host has a row, as in the agent's history.
 	evictionPeriod = 24 * time.Hour
 )
 
@@ -22,8 +22,7 @@ const (
 // unchanged, because the list can be long. After an error, the rows rely on the status of the members.
 func (w *Watcher) askRevocations(ctx context.Context, health Health) {
 	s, before := w.session, w.Snapshot().Health
-	if health.Node == before.Node && health.Epoch == before.Epoch &&
-		slices.Equal(health.evictedNames, before.evictedNames) {
+	if health.Epoch > 0 && health.Epoch == before.Epoch && slices.Equal(health.evictedNames, before.evictedNames) {
 		return
 	}
 	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))
@@ -42,4 +41,23 @@ func (s Snapshot) addEvictions(past []activity.Presence) []activity.Presence {
 	}
 	slices.SortStableFunc(past, func(a, b activity.Presence) int { return a.Time.Compare(b.Time) })
 	return past
+}
+
+// listClientEvictions returns a row for each recent eviction of a client. It omits the client of an evicted host,
+// because the host's row stands for both.
+func (s Snapshot) listClientEvictions() (changes []activity.Change) {
+	hasRow := make(map[string]bool)
+	for _, host := range s.addEvictions(nil) {
+		hasRow[host.Node] = true
+	}
+	for _, r := range s.Revocations {
+		name, issuedAt := term.SafeText(r.GetName()), TimeOf(r.GetIssued())
+		if r.GetClient() && r.GetVerb() != "unban" && !hasRow[name] && s.SeenAt.Sub(issuedAt) < evictionPeriod {
+			hasRow[name], changes = true, append(changes, activity.Change{
+				ID: "evicted-" + name, Kind: activity.KindOther, Name: "Client " + name + " was evicted",
+				Time: issuedAt, State: activity.Evicted,
+			})
+		}
+	}
+	return changes
 }
