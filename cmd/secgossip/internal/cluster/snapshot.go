@@ -35,6 +35,7 @@ type Snapshot struct {
 	ValuesNote   string                    `json:"-"` // reason why values is incomplete
 	MembersNote  string                    `json:"-"` // names the grant if the client may not read members and problems
 	KeysNote     string                    `json:"-"` // names the grant if the client may not read the gossip key
+	ResultsNote  string                    `json:"-"` // names the grant if the client may not read event results
 	Authorities  []*secgossipv1.Authority  `json:"-"`
 	Revocations  []*secgossipv1.Revocation `json:"-"`
 	WarningLines []string                  `json:"-"` // warnings and refusals from the agent's log, newest first

@@ -30,6 +30,9 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		view.SeenAt, view.Health, view.Members = time.Now(), health,
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
+		if w.session.IsGranted(rpcauth.Monitor) && !w.session.IsGranted(rpcauth.FireEvent, rpcauth.AskQuery) {
+			view.ResultsNote = "full results need a client with a grant event:NAME"
+		}
 	})
 	return err
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,8 +80,8 @@ func valueCell(v activity.Value, node string) string {
 // changeLines returns a heading and the latest changes, at most limit lines.
 func (p TopPage) changeLines(limit int) []string {
 	lines := []string{"EVENTS (times in UTC)"}
-	if p.View.MissingEventsReason != "" && p.View.Problem == "" {
-		lines[0] += ": " + term.SafeText(p.View.MissingEventsReason)
+	if note := cmp.Or(p.View.MissingEventsReason, p.View.ResultsNote); note != "" && p.View.Problem == "" {
+		lines[0] += ": " + term.SafeText(note)
 	}
 	// Limit the work for each redraw, because a screen shows only a few events.
 	const maxEvents = 200

@@ -29,7 +29,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 			Keeper: term.SafeText(h.Keys.Keeper), Note: current.KeysNote,
 			HostCount: len(h.Keys.Nodes), UnconfirmedNodes: h.Keys.ListUnconfirmed(),
 		},
-		Log: current.WarningLines,
+		Log: current.WarningLines, ChangesNote: current.ResultsNote,
 		Authorities: lists.Convert(current.Authorities, func(a *secgossipv1.Authority) ui.Authority {
 			return ui.Authority{
 				Name: term.SafeText(a.GetName()), Class: a.GetClass(),

@@ -40,7 +40,7 @@ function describeResult(change) {
         ? 'Still down'
         : '';
   }
-  if (!change.runs) return change.kind === 'event' ? 'No host has reported a run.' : '';
+  if (!change.runs) return change.kind === 'event' ? 'No run is known.' : '';
   const [failed, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
   const reasons = [...new Set(change.runs.filter(run => run.state === 'failed').map(run => run.reason))];
   const reason = reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
