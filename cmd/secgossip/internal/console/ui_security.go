@@ -154,10 +154,7 @@ func (r *securityReader) readInvitations(t *ui.Table) error {
 func (r *securityReader) readEvictions(t *ui.Table) error {
 	t.Columns = []string{"Name", "Kind", "Time", "Keeper", "Reason"}
 	answer, err := r.ListRevocations(r.ctx, new(secgossipv1.ListRevocationsRequest))
-	for _, v := range slices.Backward(answer.GetRevocations()) {
-		kind := map[bool]string{false: " host", true: " client"}[v.GetClient()]
-		t.AddRow(v.GetName(), v.GetVerb()+kind, formatTime(v.GetIssued()), v.GetKeeper(), v.GetReason())
-	}
+	t.Rows = listEvictionRows(answer.GetRevocations())
 	if answer.GetTrustList() != nil {
 		t.Note = "a trust list is in force too: `secgossip evict --list` shows it"
 	}
@@ -193,4 +190,31 @@ func (r *securityReader) readLayers(t *ui.Table) error {
 		add("handler "+h.GetName(), h.GetLayers())
 	}
 	return err
+}
+
+// listEvictionRows returns one row for each eviction, newest first. One command revokes the host and the client of a
+// name within seconds, so they share a row.
+func listEvictionRows(revocations []*secgossipv1.Revocation) (rows [][]string) {
+	slices.SortStableFunc(revocations, func(a, b *secgossipv1.Revocation) int {
+		return b.GetIssued().AsTime().Compare(a.GetIssued().AsTime())
+	})
+	for _, v := range revocations {
+		isPair := slices.ContainsFunc(revocations, func(other *secgossipv1.Revocation) bool {
+			return other.GetName() == v.GetName() && other.GetVerb() == v.GetVerb() &&
+				other.GetClient() != v.GetClient() &&
+				other.GetIssued().AsTime().Sub(v.GetIssued().AsTime()).Abs() < time.Minute
+		})
+		kind := " host"
+		switch {
+		case isPair && v.GetClient():
+			continue
+		case isPair:
+			kind = " host and client"
+		case v.GetClient():
+			kind = " client"
+		}
+		rows = append(rows,
+			[]string{v.GetName(), v.GetVerb() + kind, formatTime(v.GetIssued()), v.GetKeeper(), v.GetReason()})
+	}
+	return rows
 }
