@@ -20,9 +20,10 @@ rotations: ## Measure rotations of 3, 30 and 100 real agents (also in bench)
 # Up to 300 nodes take some five minutes of a processor, up to 500 twenty, and a thousand more than
 # an hour and 15 GB: make figures CROWD=1000
 # Each node syncs its files to disk. Where that is slow, have them in memory: TMPDIR=/dev/shm
+# The tests run one at a time, because one test measures the memory of the process.
 .PHONY: figures
 figures: ## Measure a node in clusters of 3 to 500, in virtual time
-	GOMEMLIMIT=14GiB $(GO) test -timeout 6h -run '^Test(Far)?Figures$$' -v ./secgossip -figures -crowd $(CROWD)
+	GOMEMLIMIT=14GiB $(GO) test -timeout 6h -parallel 1 -run '^Test(Far)?Figures$$' -v ./secgossip -figures -crowd $(CROWD)
 
 # It builds Serf's program too, and takes an hour. PARTS selects single parts, and FORMER adds a commit to the
 # comparison: make versus PARTS=day FORMER=HEAD~1
