@@ -2,8 +2,8 @@
 
 FUZZTIME ?= 10s
 
-# The modules that are checked for tidiness. tools/buf is not: to check it takes
-# half a gigabyte of modules, and nothing but `make generate` uses it.
+# The modules that are checked for tidiness. tools/buf and tools/package are not, because the check would download many
+# modules that no build uses.
 MODULES := $(dir $(wildcard go.mod */go.mod))
 
 # The modules that contain code, for go vet and staticcheck.
