@@ -8,6 +8,7 @@ import (
 )
 
 func TestArchitectureNamesFilesThatExist(t *testing.T) {
+	t.Chdir(manualFolder)
 	paths := allMatches("`((?:[a-z]+|\\*)/[a-z0-9_./]+)`", read(t, "internals/architecture.md"))
 	if len(paths) < 20 {
 		t.Fatalf("got the paths %q, want at least 20", paths)
@@ -20,6 +21,7 @@ func TestArchitectureNamesFilesThatExist(t *testing.T) {
 }
 
 func TestArchitectureShowsEachGroupOfTheTree(t *testing.T) {
+	t.Chdir(manualFolder)
 	groups, err := os.ReadDir("../internal")
 	if err != nil {
 		t.Fatal(err)

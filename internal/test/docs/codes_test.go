@@ -11,6 +11,7 @@ import (
 const codesHeading = "\n## Codes\n"
 
 func TestTroubleshootingListsEachCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	_, section, _ := strings.Cut(read(t, "reference/troubleshooting.md"), codesHeading)
 	cells := allMatches(`(?m)^\| (.+?) \| .+ \|$`, section)
 	compare(t, "codes", allMatches("`([^`]+)`", strings.Join(cells, " ")), problem.Codes())

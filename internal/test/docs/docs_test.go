@@ -25,6 +25,7 @@ import (
 )
 
 func TestDocumentsNameTestsThatExist(t *testing.T) {
+	t.Chdir(manualFolder)
 	tests := testsByName(t)
 	for what, evidence := range map[string]map[string]string{"threat": defences, "claim": claimsOfSerf} {
 		for id, names := range evidence {
@@ -41,6 +42,7 @@ func TestDocumentsNameTestsThatExist(t *testing.T) {
 }
 
 func TestThreatsHaveTheirTests(t *testing.T) {
+	t.Chdir(manualFolder)
 	var got []string
 	for _, row := range rows(t, "internals/threats.md", "## Attacks and defences") {
 		got = append(got, row[0])
@@ -49,6 +51,7 @@ func TestThreatsHaveTheirTests(t *testing.T) {
 }
 
 func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
+	t.Chdir(manualFolder)
 	text := read(t, "guides/serf.md") + read(t, "reference/serf.md")
 	flags := flagsOf(t, "../cmd/secgossip")
 	ofOthers := regexp.MustCompile(`(?m)^ *(systemctl|ln) .*`)
@@ -74,6 +77,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 
 // A reader must find every command, option and call of Serf under its Serf name.
 func TestEverythingOfSerfIsInTheTables(t *testing.T) {
+	t.Chdir(manualFolder)
 	text := read(t, "reference/serf.md")
 	for section, names := range map[string]string{
 		"Commands":                "agent event query force-leave info join keygen keys leave members monitor reachability rtt tags version",
@@ -102,6 +106,7 @@ func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 }
 
 func TestHelpOfImportSerfNamesEveryOptionOfSerfsAgent(t *testing.T) {
+	t.Chdir(manualFolder)
 	options := "-node node_name -bind -iface -advertise -encrypt -keyring-file -join -retry-join -retry-interval -retry-max -replay replay_on_join -rejoin " +
 		"-snapshot -event-handler -tag -tags-file -role -profile -protocol -rpc-addr rpc_auth -log-level -syslog syslog_facility -discover -mdns-iface -mdns-disable-ipv4 " +
 		"-mdns-disable-ipv6 -broadcast-timeout -disable-compression leave_on_terminate skip_leave_on_interrupt reconnect_interval reconnect_timeout tombstone_timeout " +
@@ -116,6 +121,7 @@ func TestHelpOfImportSerfNamesEveryOptionOfSerfsAgent(t *testing.T) {
 }
 
 func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
+	t.Chdir(manualFolder)
 	var want []string
 	for name, value := range constantsOf(t, "../cmd/secgossip/internal/session", "exit.go") {
 		if strings.HasPrefix(name, "Exit") {
@@ -127,6 +133,7 @@ func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 
 // Every flag that the pages and the help texts name must exist. The agent's settings are flags too.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
+	t.Chdir(manualFolder)
 	flags := append(flagsOf(t, "../cmd/secgossip"), "help")
 	for _, setting := range settings.Flags() {
 		flags = append(flags, setting.Name)
@@ -144,6 +151,7 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 }
 
 func TestGrantsAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	want := stringConstantsOf(t, "../rpcauth", func(spec *ast.ValueSpec) bool {
 		return spec.Type != nil && types.ExprString(spec.Type) == "Verb"
 	})
@@ -157,6 +165,7 @@ func TestGrantsAreThoseOfTheCode(t *testing.T) {
 
 // The comment of each call in agent.proto must name the grants that the agent requires.
 func TestCallsNeedTheirGrants(t *testing.T) {
+	t.Chdir(manualFolder)
 	var want []string
 	for procedure, rule := range rpc.Rules() {
 		var grants []string
@@ -176,6 +185,7 @@ func TestCallsNeedTheirGrants(t *testing.T) {
 }
 
 func TestMetricsAreThoseOfTheAgent(t *testing.T) {
+	t.Chdir(manualFolder)
 	var got []string
 	for _, cell := range firstColumn(t, "reference/metrics.md", "## Metrics") {
 		name, _, _ := strings.Cut(cell, "{")
@@ -197,6 +207,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
+	t.Chdir(manualFolder)
 	var got []string
 	for _, row := range rows(t, "reference/metrics.md", "## Alerts") {
 		got = append(got, row[1])
@@ -205,6 +216,7 @@ func TestAlertsAreThoseOfTheRules(t *testing.T) {
 }
 
 func TestCountersAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -220,6 +232,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 
 // The limits in the pages must match the constants in the code.
 func TestLimitsAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	for _, limit := range []struct {
 		page, text    string
 		dir, constant string
@@ -253,12 +266,14 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfTheProgram(t *testing.T) {
+	t.Chdir(manualFolder)
 	// The table contains whole command lines, but a command's Use field has only the last word.
 	got := strings.Fields(strings.Join(firstColumn(t, "reference/commands.md", "## All commands"), " "))
 	compare(t, "commands", append(got, "secgossip"), usesOf(t, "../cmd/secgossip"))
 }
 
 func TestFilesAreThoseOfAHome(t *testing.T) {
+	t.Chdir(manualFolder)
 	want := stringConstantsOf(t, "../internal/identity/homedir/home.go", func(spec *ast.ValueSpec) bool {
 		return strings.HasPrefix(spec.Names[0].Name, "file") || strings.HasPrefix(spec.Names[0].Name, "dir")
 	})
@@ -266,6 +281,7 @@ func TestFilesAreThoseOfAHome(t *testing.T) {
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	dirs := []string{"../internal/agent", "../internal/agent/runner", "../internal/agent/netprocess", "../internal/agent/service", "../internal/agent/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
 	core, err := filepath.Glob("../secgossip/internal/*")
 	if err != nil || len(core) == 0 {
@@ -289,6 +305,7 @@ func documents(t *testing.T) []string {
 }
 
 func TestServicePageIsRightAboutTheUnit(t *testing.T) {
+	t.Chdir(manualFolder)
 	unit, page := read(t, "../packaging/secgossip.service"), read(t, "guides/service.md")
 	for line, says := range map[string]string{
 		"RestartSec=5":      "starts again after 5 s",
@@ -311,6 +328,7 @@ func TestServicePageIsRightAboutTheUnit(t *testing.T) {
 }
 
 func TestNoDocumentNamesAFolderOfOneMachine(t *testing.T) {
+	t.Chdir(manualFolder)
 	for _, name := range documents(t) {
 		for _, path := range allMatches(`(?m)(?:^|[^\w.~/)}$-])(/(?:work|root|home|Users)/\S*)`, read(t, name)) {
 			t.Errorf("%s names %s", name, path)
@@ -319,6 +337,7 @@ func TestNoDocumentNamesAFolderOfOneMachine(t *testing.T) {
 }
 
 func TestLinkTargetsExist(t *testing.T) {
+	t.Chdir(manualFolder)
 	for _, name := range documents(t) {
 		prose := regexp.MustCompile("`[^`]*`").ReplaceAllString(read(t, name), "")
 		for _, link := range allMatches(`\]\(([^)]+)\)`, prose) {
@@ -343,6 +362,7 @@ func TestLinkTargetsExist(t *testing.T) {
 
 // Every page is at most two clicks from the README.
 func TestIndexListsEveryPage(t *testing.T) {
+	t.Chdir(manualFolder)
 	if !strings.Contains(read(t, "../README.md"), "](docs/index.md)") {
 		t.Error("README.md does not link to docs/index.md")
 	}

@@ -49,6 +49,7 @@ func listedMembers(comment string) []string {
 
 // go doc shows no fields and methods for an alias of an internal type, so the comment of the alias must list them.
 func TestAliasesListTheirFieldsAndMethods(t *testing.T) {
+	t.Chdir(manualFolder)
 	count := 0
 	for _, dir := range []string{"secgossip", "client", "home"} {
 		public, imports := parsePackage(t, dir)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
+	t.Chdir(manualFolder)
 	count := 0
 	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || !isShipped(path) {

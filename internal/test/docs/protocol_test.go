@@ -23,6 +23,7 @@ const (
 )
 
 func TestLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	var want []string
 	for name, value := range constantsOf(t, wireFolder, "limits.go") {
 		if ast.IsExported(name) {
@@ -39,6 +40,7 @@ func TestLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 // The document lists only the transport constants that matter to a peer, and their values must match the
 // code.
 func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	constants := constantsOf(t, transportFolder, "*.go")
 	maps.Copy(constants, constantsOf(t, requestsFolder, "*.go"))
 	for _, row := range rows(t, "internals/protocol.md", "### 8.2. Times and shares") {
@@ -52,6 +54,7 @@ func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	var got, want []string
 	for _, row := range rows(t, "internals/protocol.md", "## 5. Packets") {
 		got = append(got, row[0]+" "+strings.ReplaceAll(row[1], " ", ""))
@@ -65,6 +68,7 @@ func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestFramesAndTheirSizesAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	constants := constantsOf(t, wireFolder, "*.go")
 	var got, want []string
 	for _, row := range rows(t, "internals/protocol.md", "### 7.3. Frames") {
@@ -89,6 +93,7 @@ func TestFramesAndTheirSizesAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	minor := constantsOf(t, wireFolder, "version.go")["Minor"]
 	if this := fmt.Sprintf("This is version 1.%s. ", minor); !strings.Contains(read(t, "internals/protocol.md"), this) {
 		t.Errorf("protocol.md does not say %q", this)
@@ -113,6 +118,7 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 
 // The document's argument about key separation must cover every derivation label in the code.
 func TestLabelsAreThoseOfTheCode(t *testing.T) {
+	t.Chdir(manualFolder)
 	var got, want []string
 	for _, row := range rows(t, "internals/protocol.md", "## 10. Why no two keys are the same") {
 		got = append(got, row[0])
@@ -132,6 +138,7 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 
 // Comments refer to sections, as in "Protocol 4.2.". The two documents of the protocol share one numbering.
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
+	t.Chdir(manualFolder)
 	document := read(t, "internals/protocol.md") + read(t, "internals/delivery.md")
 	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
 	exists := make(map[string]bool)

@@ -18,13 +18,9 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
-// TestMain makes all paths of these tests relative to the manual.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../../../docs"); err != nil {
-		panic(err)
-	}
-	m.Run()
-}
+// manualFolder is the working directory of each test. The cache of `go test` would miss a change of directory in
+// TestMain, and then ignore changed pages.
+const manualFolder = "../../../docs"
 
 var compare, rows, firstColumn = pages.Compare, pages.Rows, pages.FirstColumn
 

@@ -65,6 +65,7 @@ func partsOf(message string) (parts []string) {
 }
 
 func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
+	t.Chdir(manualFolder)
 	tests := testsByName(t)
 	var rows []string
 	for _, cell := range symptomRows(t) {
@@ -95,6 +96,7 @@ func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
 
 // The page must quote each message exactly, so that a reader can search for it.
 func TestTroubleshootingQuotesTheProgram(t *testing.T) {
+	t.Chdir(manualFolder)
 	program := strings.Join(literalsOf(t, "../cmd", "../secgossip", "../internal", "../handler", "../keyring", "../rpcauth", "../pki", "../client"), "\n")
 	ofTheSystem := []string{"Permission denied", "Read-only file system", "socket: Operation not permitted", "no new privileges", "Interactive authentication required"}
 	for _, cell := range symptomRows(t) {
