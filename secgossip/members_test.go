@@ -94,6 +94,24 @@ next:
 	return found
 }
 
+// TCP pings must keep the member alive until its packets use the fallback.
+func TestBlockedUDPAfterASuspicionCausesNoFailure(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		c.net.Partition([]netip.Addr{b.addr.Addr()})
+		if !a.awaitStatus(b.name, StatusSuspect) {
+			t.Fatalf("a lists %s, want a suspicion of b", a.statuses())
+		}
+		c.net.Heal()
+		time.Sleep(15 * time.Second)
+		c.cutDatagrams(b)
+		time.Sleep(time.Minute)
+		if got := a.failures() + b.failures() + d.failures(); got != "" {
+			t.Errorf("got %q, want no failure", got)
+		}
+	})
+}
+
 // If UDP to a member is blocked, each affected node logs one warning. memberlist must not warn at every
 // probe.
 func TestLostProbesByUDPAreNoWarnings(t *testing.T) {

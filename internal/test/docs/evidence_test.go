@@ -63,7 +63,7 @@ var defences = map[string]string{
 		"TestPathWithASmallMTUCountsAsBlocked TestUndiallableHostIsReachedByItsOwnStream " +
 		"TestLossOfOnePacketInFiveFailsNobody TestPartitionHeals TestThirtyNodesOverALossyNetwork " +
 		"TestFallbackThatAFirewallDroppedIsReplaced TestRarePacketsUseTheFallbackToo " +
-		"TestWarningsAboutAFlappingPathAreRateLimited TestDialAfterALostProbeTriggersAPathCheck " +
+		"TestWarningsAboutAFlappingPathAreRateLimited TestLostProbeTriggersAPathCheck " +
 		"TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays TestEventsGetThroughWhereThePathIsTooNarrow " +
 		"TestHostThatMovesIsFollowed TestHostsOfEitherFamilyAreOneCluster TestCheckTakesSixSecondsWhateverTheTickerDoes " +
 		"TestEventThatNoDatagramBroughtIsRepaired TestEventsAtARateReachEverybodyOnceInOrder",

@@ -78,35 +78,6 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 	})
 }
 
-// memberlist dials a member after a lost UDP probe. That dial triggers a path check before the routine check
-// is due.
-func TestDialAfterALostProbeTriggersAPathCheck(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b := c.pair()
-		exchangePackets(a, b, 10)
-		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		stream, err := a.DialAddressTimeout(b.address(), time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
-		stream.Close()
-		exchangePackets(a, b, 10)
-		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP || b.PeerStatus(b.peerOf(a)).Route == wire.RouteTCP {
-			t.Error("a has not found out, or b thinks that it is concerned")
-		}
-		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
-		exchangePackets(a, b, 10)
-		// If UDP works, a dial does not change the route.
-		if stream, err = a.DialAddressTimeout(b.address(), time.Second); err != nil {
-			t.Fatal(err)
-		}
-		stream.Close()
-		if _, atB := exchangePackets(a, b, 40); atB != 40 || a.PeerStatus(a.peerOf(b)).Route == wire.RouteTCP || a.countLogLines("\n") != 2 {
-			t.Errorf("%d of 40 packets arrived, and a logged\n%s", atB, a.log.String())
-		}
-	})
-}
-
 func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
