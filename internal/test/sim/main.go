@@ -76,6 +76,7 @@ func Main(command Command) int {
 	if *fresh > 0 {
 		first := 1e6 + int(time.Now().UnixNano()%1e9) // random numbers are the same in each run
 		*seeds = fmt.Sprintf("%d-%d", first, first+*fresh-1)
+		fmt.Printf("repeat this search with: make simulate SIM='-seeds %s'\n", *seeds)
 	}
 	numbers, err := parseNumbers(*seeds)
 	switch err = errors.Join(err, one.checkFlags()); {
