@@ -229,7 +229,7 @@ func (s *serf) fire(_ context.Context, payload string) error {
 }
 
 // rotate follows Serf's documented procedure: install, use, remove.
-func (s *serf) rotate(context.Context) error {
+func (s *serf) rotate(ctx context.Context) error {
 	old := s.key
 	s.key = newSerfKey()
 	caller := s.agents[0].caller
@@ -242,7 +242,12 @@ func (s *serf) rotate(context.Context) error {
 			return err
 		}
 	}
-	return nil
+	// Serf reports success without the members that it lists as failed.
+	alive, err := s.alive(ctx, 0)
+	if err == nil && alive < s.size() {
+		err = fmt.Errorf("the rotation covers %d of %d agents", alive, s.size())
+	}
+	return err
 }
 
 func (s *serf) stop() error {
