@@ -102,6 +102,8 @@ type Transport interface {
 	// ClockOffset returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
 	// is zero if there is no sample.
 	ClockOffset(*guard.Peer) (ahead time.Duration, at time.Time)
+	// ReportAck records that a member has answered a probe in time.
+	ReportAck(name pki.Name)
 	// ReportLostProbe requests a check of the UDP path to a member, and reports whether a TCP ping can probably finish
 	// within timeLeft.
 	ReportLostProbe(name pki.Name, timeLeft time.Duration) (canPing bool)

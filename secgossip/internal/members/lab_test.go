@@ -52,6 +52,7 @@ type fakeNode struct {
 	list           *List
 	refutations    []uint64
 	overtakeCount  int
+	acks           []pki.Name
 
 	beforeNextChange func() // runs while the next member event waits in the queue
 }
@@ -184,6 +185,9 @@ func (w *fakeNode) RemovalTime(raw []byte) (time.Time, error) {
 func (w *fakeNode) Pull(context.Context, *guard.Peer, [32]byte, int) ([]byte, error) {
 	return nil, errors.New("nothing to pull")
 }
+
+// ReportAck implements Transport.
+func (w *fakeNode) ReportAck(name pki.Name) { w.acks = append(w.acks, name) }
 
 // PeerStatus implements Transport.
 func (w *fakeNode) PeerStatus(*guard.Peer) transport.PeerStatus {

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -73,6 +75,16 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Without the ack, a member that was slow once would get no TCP ping when its UDP is blocked.
+func TestTimelyAckReachesTheTransport(t *testing.T) {
+	inLab(t, func(t *testing.T, l lab) {
+		l.NotifyPingComplete(&memberlist.Node{Name: "b"}, time.Millisecond, l.AckPayload())
+		if !slices.Equal(l.world.acks, []pki.Name{"b"}) {
+			t.Errorf("the transport got acks of %q, want b", l.world.acks)
+		}
+	})
 }
 
 func TestMemberPathMatchesTheTransport(t *testing.T) {

@@ -16,9 +16,19 @@ func (t *Transport) ReportLostProbe(name pki.Name, timeLeft time.Duration) (canP
 		return true
 	}
 	p.path.requestCheck()
-	// If UDP is not known to work, only a ping can prevent a suspicion. A ping needs three round trips in addition to
-	// the TLS handshake, so the handshake gets half of the time.
-	return !p.path.isWorking() || !t.handshakes.isSlow(name, timeLeft/2)
+	// A ping needs three round trips in addition to the TLS handshake, so the handshake gets half of the time.
+	isMemberSlow, isHostSlow := t.handshakes.findSlow(name, timeLeft/2)
+	isStillLate := p.hasMissedProbe.Swap(true)
+	isTooSlow := isHostSlow || isMemberSlow && isStillLate
+	// If UDP is not known to work, only a ping can prevent a suspicion.
+	return !isTooSlow || !p.path.isWorking()
+}
+
+// ReportAck records that a member has answered a probe in time.
+func (t *Transport) ReportAck(name pki.Name) {
+	if p := t.sessions.get(name); p != nil {
+		p.hasMissedProbe.Store(false)
+	}
 }
 
 // handshakeTimes holds the duration of the last TLS handshake with each of the two members that were dialled last. The
@@ -43,16 +53,12 @@ func (h *handshakeTimes) record(member pki.Name, duration time.Duration) {
 	h.last = handshakeTime{member, duration}
 }
 
-// isSlow reports whether a handshake with a member will probably exceed limit. If the handshakes with two other members
-// did, this host is probably slow itself.
-func (h *handshakeTimes) isSlow(member pki.Name, limit time.Duration) bool {
+// findSlow reports whether the handshake with a member has exceeded limit. If both handshakes have, this host is
+// probably slow itself.
+func (h *handshakeTimes) findSlow(member pki.Name, limit time.Duration) (isMemberSlow, isHostSlow bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch member {
-	case h.last.member:
-		return h.last.duration > limit
-	case h.previous.member:
-		return h.previous.duration > limit
-	}
-	return min(h.last.duration, h.previous.duration) > limit
+	isLastSlow, isPreviousSlow := h.last.duration > limit, h.previous.duration > limit
+	isMemberSlow = isLastSlow && member == h.last.member || isPreviousSlow && member == h.previous.member
+	return isMemberSlow, isLastSlow && isPreviousSlow
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The check begins before the routine check is due, also if no TCP ping follows.
+// The check begins before the routine check is due.
 func TestLostProbeTriggersAPathCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -16,8 +16,12 @@ func TestLostProbeTriggersAPathCheck(t *testing.T) {
 		exchangePackets(a, b, 10)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		a.handshakes.record(name, time.Second)
-		if a.ReportLostProbe(name, time.Second) {
-			t.Error("got a ping after a slow handshake, want none")
+		for range 2 {
+			a.ReportAck(name)
+			first, second := a.ReportLostProbe(name, time.Second), a.ReportLostProbe(name, time.Second)
+			if !first || second {
+				t.Errorf("a slow member gets pings: %t and %t, want only the first ping after an ack", first, second)
+			}
 		}
 		exchangePackets(a, b, 10)
 		there, back := a.PeerStatus(a.peerOf(b)).Route, b.PeerStatus(b.peerOf(a)).Route
@@ -56,7 +60,7 @@ func TestOneSlowMemberStopsNoPingsToOtherMembers(t *testing.T) {
 		times.record(step.member, step.duration)
 		var slow pki.Name
 		for _, name := range []pki.Name{"a", "b", "c"} {
-			if times.isSlow(name, time.Second) {
+			if isMemberSlow, isHostSlow := times.findSlow(name, time.Second); isMemberSlow || isHostSlow {
 				slow += name
 			}
 		}
