@@ -168,7 +168,7 @@ func TestFigures(t *testing.T) {
 			c.waitUntilIdle()
 			memory = (memoryInUse() - before) / float64(nodes)
 
-			const quiet = time.Minute
+			const quiet = 3 * time.Minute // 100 nodes run a push/pull only every 90 s
 			packets, bytes = c.measureTraffic(func() { time.Sleep(quiet) })
 			packets, bytes = packets/quiet.Seconds(), bytes/quiet.Seconds()
 
