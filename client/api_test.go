@@ -118,6 +118,8 @@ func _() {
 	var _ client.HostProgress = client.HostProgress{Failure: *new(string)}
 	var _ client.HostProgress = client.HostProgress{FailedText: *new([]byte)}
 	var _ client.HostProgress = client.HostProgress{MayHaveNotes: *new(bool)}
+	var _ client.HostProgress = client.HostProgress{Verdict: *new(int)}
+	var _ client.HostProgress = client.HostProgress{Label: *new(string)}
 	var _ client.HostResult = client.HostResult{Node: *new(string)}
 	var _ client.HostResult = client.HostResult{State: *new(string)}
 	var _ client.HostResult = client.HostResult{Runs: *new(uint32)}
@@ -186,6 +188,8 @@ func _() {
 	var _ client.RolloutHost = client.RolloutHost{EventID: *new(string)}
 	var _ client.RolloutHost = client.RolloutHost{Duration: *new(time.Duration)}
 	var _ client.RolloutHost = client.RolloutHost{IsOlder: *new(bool)}
+	var _ client.RolloutHost = client.RolloutHost{Verdict: *new(int)}
+	var _ client.RolloutHost = client.RolloutHost{Label: *new(string)}
 	var _ func() bool = (*client.RolloutHost)(nil).IsOK
 	var _ client.RolloutOptions = client.RolloutOptions{Hosts: *new(int)}
 	var _ client.RolloutOptions = client.RolloutOptions{Limit: *new(time.Duration)}

@@ -203,6 +203,7 @@ func _() {
 	var _ handler.Spec = handler.Spec{Shell: *new(bool)}
 	var _ handler.Spec = handler.Spec{Name: *new(string)}
 	var _ handler.Spec = handler.Spec{Settings: *new(handler.Settings)}
+	var _ handler.Spec = handler.Spec{LacksEntry: *new(bool)}
 	var _ func(e handler.Event) bool = (*handler.Spec)(nil).Matches
 	var _ func() string = (*handler.Spec)(nil).String
 	var _ handler.Stats = handler.Stats{Handler: *new(int)}
@@ -241,4 +242,6 @@ func _() {
 	var _ handler.ValueProgress = handler.ValueProgress{LaterText: *new([]byte)}
 	var _ handler.ValueProgress = handler.ValueProgress{LastFailure: *new(string)}
 	var _ handler.ValueProgress = handler.ValueProgress{FailedText: *new([]byte)}
+	var _ handler.ValueProgress = handler.ValueProgress{IsActive: *new(bool)}
+	var _ handler.ValueProgress = handler.ValueProgress{ActiveText: *new([]byte)}
 }

@@ -31,6 +31,9 @@ func newClusterWith(t *testing.T, r release) *cluster {
 	if testing.Short() {
 		t.Skip("builds releases, and starts many processes")
 	}
+	if !r.isTested() {
+		t.Skip("`make releases` tests this release")
+	}
 	c := &cluster{T: t, Lab: r.ForTest(t, "releases"), release: r, filter: "user:x"}
 	before := *c.Lab
 	c.oldCommands, c.Bin = &before, c.build(&program)

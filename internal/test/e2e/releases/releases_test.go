@@ -3,7 +3,9 @@
 package releases
 
 import (
+	"flag"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
@@ -16,15 +18,16 @@ type release struct {
 }
 
 var (
-	first  = release{&lab.Binary{Commit: "08d27bf"}, "1.0"}
-	second = release{&lab.Binary{Commit: "f15e8d8"}, "1.6"}
-	third  = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
-	fourth = release{&lab.Binary{Commit: "c02a0b30"}, "1.9"}
-	fifth  = release{&lab.Binary{Commit: "9267052f"}, "1.10"}
-	sixth  = release{&lab.Binary{Commit: "62359a56"}, "1.11"}
+	first   = release{&lab.Binary{Commit: "08d27bf"}, "1.0"}
+	second  = release{&lab.Binary{Commit: "f15e8d8"}, "1.6"}
+	third   = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
+	fourth  = release{&lab.Binary{Commit: "c02a0b30"}, "1.9"}
+	fifth   = release{&lab.Binary{Commit: "9267052f"}, "1.10"}
+	sixth   = release{&lab.Binary{Commit: "62359a56"}, "1.11"}
+	seventh = release{&lab.Binary{Commit: "2c3b2baf"}, "1.11"}
 
 	// releases lists all releases, oldest first.
-	releases = []release{first, second, third, fourth, fifth, sixth}
+	releases = []release{first, second, third, fourth, fifth, sixth, seventh}
 	// releasesWithValues lists the releases that have values and trust lists, and earlyReleases lists the others.
 	earlyReleases, releasesWithValues = releases[:3], releases[3:]
 	// releasesWithHistory lists the releases that have a history of runs, lists of agents and temporary hosts.
@@ -33,6 +36,13 @@ var (
 	// program is the current build, which is compiled from the working tree.
 	program lab.Binary
 )
+
+var testsAllReleases = flag.Bool("all-releases", false, "test all releases, and not only the first and the latest two")
+
+// isTested reports whether this run covers the release. The build of each release takes more than a minute.
+func (r release) isTested() bool {
+	return *testsAllReleases || r == first || slices.Contains(releases[len(releases)-2:], r)
+}
 
 // todaysProtocol is the protocol version of the current build.
 const todaysProtocol = "1.11"

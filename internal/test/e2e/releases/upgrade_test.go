@@ -72,6 +72,9 @@ func TestAgentsOfAllReleasesLoseNoEvent(t *testing.T) {
 	c.must(c.Init(t.Context(), "releases", "web-1"))
 	keeper := c.add("web-1", "")
 	for i, r := range releases {
+		if !r.isTested() {
+			continue
+		}
 		name := fmt.Sprintf("web-%d", i+2)
 		c.must(c.IssueNode(t.Context(), "web-1", name))
 		c.add(name, c.build(r.Binary))
