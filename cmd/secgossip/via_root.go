@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/client"
@@ -35,38 +34,6 @@ func (e *env) showPlan(host *via.Host, lines []rootplan.Line) {
 		}
 		return []string{line.Action, line.Kind, term.SafeText(line.Name), key, signature}
 	}))
-}
-
-// signVia signs the revocation of a node, and returns the keepers that become valid again.
-func (c *revokeCommand) signVia(ctx context.Context, order homedir.RevokeOrder) (valid []string, err error) {
-	err = c.e.withLaptop(ctx, c.via, func(ctx context.Context, laptop via.Laptop) error {
-		return laptop.UseRecords(order.Name, func(records via.Records) error {
-			lines, err := records.DescribeRevocation(order, time.Now())
-			if err != nil {
-				return err
-			}
-			c.e.showPlan(laptop.Host, lines)
-			return c.e.withRoot(ctx, laptop.Home, c.root, func(ask homedir.Passphrase) (err error) {
-				c.req.Signed, valid, err = records.RevokeByRoot(order, ask, time.Now())
-				return err
-			})
-		})
-	})
-	return valid, err
-}
-
-// avoidAgent makes this command call the other agents of the client, if node is one of several agents.
-func (e *env) avoidAgent(home homedir.Home, node string) {
-	list, err := e.readAgentList(home)
-	if err != nil || e.rpcAddr != "" {
-		return // the call reports the error
-	}
-	others := slices.DeleteFunc(slices.Clone(list.agents), func(a homedir.Agent) bool { return a.Node == node })
-	if len(others) > 0 && len(others) < len(list.agents) {
-		e.warn("{} is an agent of this client. After its eviction, run {}",
-			node, problem.Here("secgossip agents remove {1}", node))
-		e.rpcAddr = joinAgents(others, ",")
-	}
 }
 
 // recoverVia signs a trust list, and delivers it through the member that --via names.
