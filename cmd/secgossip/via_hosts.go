@@ -1,0 +1,31 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// parseHosts returns the destinations in the value of --via HOST[,HOST...], in their order and without repetitions.
+// Blanks and line ends also separate hosts, as in "$(cat hosts)". An empty entry between commas is an error, because
+// an unset variable must not leave a host out. via.Connect checks each destination.
+func parseHosts(list string) ([]string, error) {
+	var hosts []string
+	for entry := range strings.SplitSeq(list, ",") {
+		words := strings.FieldsFunc(entry, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
+		if len(words) == 0 {
+			return nil, problem.New(fmt.Errorf("%w: --via %.200q: a host is missing", session.ErrUsage, list),
+				"name each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
+		}
+		for _, host := range words {
+			if !slices.Contains(hosts, host) {
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	return hosts, nil
+}
