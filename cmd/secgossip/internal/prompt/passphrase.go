@@ -52,7 +52,7 @@ func (p *Prompter) ReadPassphrase(ctx context.Context, file, question string) ([
 	case "-":
 		return ReadUntilCanceled(ctx, func() ([]byte, error) { return readSecret(p.Stdin) })
 	case "":
-		return p.askPassphrase(ctx, question)
+		return p.ReadPassword(ctx, question)
 	}
 	f, err := OpenSecret("--passphrase-file", file)
 	if err != nil {
@@ -99,7 +99,7 @@ func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string)
 	if err != nil || file != "" {
 		return first, err
 	}
-	second, err := p.askPassphrase(ctx, "Repeat the passphrase: ")
+	second, err := p.ReadPassword(ctx, "Repeat the passphrase: ")
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,8 @@ func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string)
 	return first, nil
 }
 
-func (p *Prompter) askPassphrase(ctx context.Context, question string) ([]byte, error) {
+// ReadPassword asks a question on the terminal, and reads the answer without echo.
+func (p *Prompter) ReadPassword(ctx context.Context, question string) ([]byte, error) {
 	fd, ok := term.TerminalOf(p.Stdin)
 	if !ok {
 		return nil, problem.New(fmt.Errorf("%w: no terminal to ask for the passphrase", session.ErrUsage),

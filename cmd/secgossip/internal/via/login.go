@@ -1,0 +1,117 @@
+package via
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// The commands for the remote shell are constants, so that no text of a user reaches that shell. Each command is one
+// line without "!" or a backslash, because the login shell may be csh or fish.
+const (
+	// runAsRoot runs the arguments of the shell as root, and stores the exit code in s.
+	runAsRoot = `test "$(id -u)" = 0 || { command -v sudo >/dev/null || exit 92; ` +
+		`set -- sudo -S -p "` + sudoPrompt + `" "$@"; }; "$@"; s=$?; test "$1 $s" = "sudo 1" && s=93; `
+
+	// relayCommand starts the Server. sudo runs nothing else, so a rule for `pki relay` is enough. The command names
+	// /usr/local/bin, because the path of sudo may lack that folder.
+	relayCommand = `sh -c 'p=secgossip; test -e /usr/bin/$p || { test -x /usr/local/bin/$p && p=/usr/local/bin/$p; }; ` +
+		`set -- $p pki relay; ` + runAsRoot + `test $s = 2 && exit 91; command -v $p >/dev/null || exit 90; exit $s'`
+)
+
+// Exit codes of the remote commands and of ssh.
+const (
+	exitNoProgram   = 90
+	exitOldProgram  = 91 // the program has reported a usage error
+	exitNoSudo      = 92
+	exitSudoRefuses = 93
+	exitSSHFails    = 255
+	exitBySignal    = -1
+)
+
+const (
+	// loginTimeout leaves time for the prompts of ssh and sudo.
+	loginTimeout = 10 * time.Minute
+	// maxBannerLines limits the lines that a login shell may print before the greeting.
+	maxBannerLines = 1000
+	// shownBannerLines is the number of lines that a failed login shows.
+	shownBannerLines = 5
+)
+
+// logIn runs a remote command that prints the greeting, and waits for the greeting.
+func logIn(ctx context.Context, destination, command string, prompter *prompt.Prompter) (*Host, error) {
+	t, err := parseDestination(destination)
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{Destination: destination, address: t.resolveAlias(ctx)}
+	sshCtx, endSSH := context.WithCancel(ctx)
+	h.endSSH = endSSH
+	sudo := &sudoDialog{ctx: sshCtx, host: h, name: t.host, prompter: prompter}
+	if err := h.startSSH(sshCtx, t, command, sudo); err != nil {
+		endSSH()
+		return nil, err
+	}
+	banner, hasGreeting := h.awaitGreeting()
+	if hasGreeting {
+		sudo.isOver.Store(true)
+		return h, nil
+	}
+	h.Close()
+	switch {
+	case ctx.Err() != nil:
+		return nil, homedir.ErrInterrupted
+	case sudo.err != nil:
+		return nil, sudo.err
+	}
+	for _, line := range banner { // a cloud image names the right account here
+		fmt.Fprintf(escapingWriter{prompter.Stderr}, "%.500s\n", line)
+	}
+	return nil, explainLogin(destination, t, h.ssh.ProcessState.ExitCode())
+}
+
+// awaitGreeting reports whether the greeting has arrived. If not, it also returns the host's last lines.
+func (h *Host) awaitGreeting() (banner []string, hasGreeting bool) {
+	defer time.AfterFunc(loginTimeout, h.endSSH).Stop()
+	for i := 0; i < maxBannerLines && h.lines.Scan(); i++ {
+		line := h.lines.Text()
+		if strings.HasSuffix(line, greeting) {
+			return nil, true
+		}
+		if strings.TrimSpace(line) != "" {
+			banner = append(banner[max(0, len(banner)+1-shownBannerLines):], line)
+		}
+	}
+	return banner, false
+}
+
+// explainLogin returns the error for the exit code of a login that has printed no greeting.
+func explainLogin(destination string, t target, exitCode int) error {
+	fail := func(fact, hint string, args ...any) error {
+		return problem.New(errors.New(fact), "nothing was changed; "+hint, args...)
+	}
+	install := problem.Do("secgossip install PACKAGES --via {}", destination)
+	switch exitCode {
+	case exitSSHFails, exitBySignal:
+		return fail("ssh cannot log in to "+destination, "make {} work, and repeat the command",
+			problem.Here("ssh {1}", t.argument))
+	case exitNoProgram:
+		return fail("secgossip is not installed on "+destination, "run {}, and repeat the command", install)
+	case exitOldProgram:
+		return fail("secgossip on "+destination+" is too old for --via", "run {}, and repeat the command", install)
+	case exitNoSudo:
+		return fail("the login "+destination+" is not root, and the host has no sudo",
+			"log in as root, or set up sudo there")
+	case exitSudoRefuses:
+		return fail("sudo on "+destination+" refuses the command",
+			"see its message above. Log in as root, or as a user that sudo allows")
+	}
+	return fail(fmt.Sprintf("the login %s has ended with code %d, and has not run the command", destination, exitCode),
+		"see the host's message above, or try {}", problem.Here("ssh {1}", t.argument))
+}

@@ -1,0 +1,119 @@
+package via
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+)
+
+func TestDestinationIsOnlyAHost(t *testing.T) {
+	for text, want := range map[string]target{
+		"web-1":                       {"web-1", "web-1"},
+		"root@203.0.113.7":            {"root@203.0.113.7", "203.0.113.7"},
+		"root@2001:db8::1":            {"root@2001:db8::1", "2001:db8::1"},
+		"ssh://me@[2001:db8::1]:2222": {"ssh://me@[2001:db8::1]:2222", "2001:db8::1"},
+		"web-1:2222":                  {"ssh://web-1:2222", "web-1"},
+		"root@[2001:db8::1]":          {"ssh://root@[2001:db8::1]", "2001:db8::1"},
+		"[2001:db8::1]:2222":          {"ssh://[2001:db8::1]:2222", "2001:db8::1"},
+	} {
+		if got, err := parseDestination(text); got != want {
+			t.Errorf("%q: got %v (%v), want %v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{
+		"", "root@", "-v", "-l@host", "root@-v", "ssh://-v", "a b", "a;b", "$(id)", "a\nb", "%h",
+		"web-1:/srv", "web-1:ssh", "web-1:0", "web-1:65536", ":22", "[::1",
+	} {
+		if err := CheckDestination(text); !errors.Is(err, session.ErrUsage) {
+			t.Errorf("%q: got %v, want a usage error", text, err)
+		}
+	}
+}
+
+func FuzzDestination(f *testing.F) {
+	random := rand.New(rand.NewPCG(1, 2))
+	parts := []string{"ssh://", "me@", "web", "[", "]", "::1", ":22", "-", " ", "$"}
+	for range 100 {
+		text := ""
+		for range 4 {
+			text += parts[random.IntN(len(parts))]
+		}
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		got, err := parseDestination(text)
+		if err == nil && (got.argument[0] == '-' || got.host[0] == '-' || strings.ContainsAny(got.argument, " $`;%\n")) {
+			t.Errorf("%q: got %v, want a usage error", text, got)
+		}
+	})
+}
+
+// installPrograms replaces PATH with a folder that has sh and these scripts. Its ssh runs the remote command here.
+func installPrograms(t *testing.T, scripts map[string]string) {
+	for _, path := range []string{"/usr/bin/secgossip", "/usr/local/bin/secgossip"} {
+		if _, err := os.Stat(path); err == nil || runtime.GOOS == "windows" {
+			t.Skip("needs a shell, and a machine without an installed secgossip")
+		}
+	}
+	folder := t.TempDir()
+	t.Setenv("PATH", folder)
+	if err := os.Symlink("/bin/sh", filepath.Join(folder, "sh")); err != nil {
+		t.Fatal(err)
+	}
+	defaults := map[string]string{
+		"id":  "echo 1000",
+		"ssh": `test $1 = -G && exec /bin/echo hostname 203.0.113.7; for last; do :; done; exec sh -c "$last"`,
+	}
+	for _, all := range []map[string]string{defaults, scripts} {
+		for name, script := range all {
+			if err := os.WriteFile(filepath.Join(folder, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestFailedLoginNamesItsCause(t *testing.T) {
+	const sudo = `shift 3; exec "$@"`
+	for want, scripts := range map[string]map[string]string{
+		"cannot log in":       {"ssh": "exit 255"},
+		"is not installed":    {"sudo": "exit 1"},
+		"is too old":          {"sudo": sudo, "secgossip": "exit 2"},
+		"has no sudo":         {"secgossip": ""},
+		"refuses the command": {"sudo": "exit 1", "secgossip": ""},
+		"password of dana, and standard input is no terminal": {
+			"sudo": `printf '[secgossip sudo dana]' >&2; read -r password`, "secgossip": "",
+		},
+		`"\x1b[2JUse the account dev"` + "\nthe login web has ended with code 1": {
+			"ssh": `printf '\033[2JUse the account dev\n\n'; exit 1`,
+		},
+	} {
+		installPrograms(t, scripts)
+		var shown strings.Builder
+		_, err := Connect(t.Context(), "web", time.Second, &prompt.Prompter{Stderr: &shown})
+		if got := fmt.Sprint(shown.String(), err); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAliasGivesItsAddress(t *testing.T) {
+	installPrograms(t, map[string]string{"id": "echo 0", "secgossip": "echo " + greeting + "; read -r request; echo {}"})
+	host, err := Connect(t.Context(), "web", time.Second, &prompt.Prompter{Stderr: t.Output()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer host.Close()
+	if got := host.PublicIP().String(); got != "203.0.113.7" {
+		t.Errorf("got %s, want 203.0.113.7", got)
+	}
+}

@@ -1,0 +1,84 @@
+package via
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// sudoPrompt is the text that sudo prints on standard error before it reads a password. sudo replaces %p with the user.
+const sudoPrompt = "[secgossip sudo %p]"
+
+// sudoPromptPattern captures only one word, so that a host cannot word the question.
+var sudoPromptPattern = pattern.New(`\[secgossip sudo ([^ \]]{0,64})[^\]]*\]`)
+
+// sudoDialog is the standard error of ssh. It prints the host's messages, and answers the prompt of sudo. It sends the
+// password only after that prompt, so that no other program reads the password.
+type sudoDialog struct {
+	ctx      context.Context
+	host     *Host
+	name     string // of the host, for the question
+	prompter *prompt.Prompter
+
+	isOver      atomic.Bool // set after the greeting, when sudo has finished
+	hasAnswered bool
+	err         error // why the dialog has ended ssh; read it after Close
+}
+
+func (d *sudoDialog) Write(text []byte) (int, error) {
+	output := escapingWriter{d.prompter.Stderr}
+	match := sudoPromptPattern().FindSubmatchIndex(text)
+	switch {
+	case d.err != nil:
+		return len(text), nil
+	case match == nil || d.isOver.Load():
+		return output.Write(text)
+	}
+	if _, err := output.Write(text[:match[0]]); err != nil {
+		return 0, err
+	}
+	if d.err = d.sendPassword(term.SafeText(string(text[match[2]:match[3]]))); d.err != nil {
+		d.host.endSSH()
+	}
+	return len(text), nil
+}
+
+// sendPassword asks for the password of a user, and sends it. It returns an error at sudo's second prompt.
+func (d *sudoDialog) sendPassword(user string) error {
+	if d.hasAnswered {
+		return problem.New(fmt.Errorf("sudo on %s refuses the password of %s", d.name, user),
+			"nothing was changed; repeat the command")
+	}
+	if _, isTerminal := term.TerminalOf(d.prompter.Stdin); !isTerminal {
+		return problem.New(
+			fmt.Errorf("sudo on %s asks for the password of %s, and standard input is no terminal", d.name, user),
+			"nothing was changed; run the command on a terminal. A script needs sudo without a password, or root")
+	}
+	d.hasAnswered = true
+	password, err := d.prompter.ReadPassword(d.ctx, fmt.Sprintf("[sudo] password for %s on %s: ", user, d.name))
+	if err != nil {
+		return fmt.Errorf("cannot read the password for sudo on %s: %w", d.name, err)
+	}
+	defer clear(password)
+	// After a failed write, the exit code of ssh explains the failure.
+	_, _ = d.host.input.Write(password)
+	_, _ = io.WriteString(d.host.input, "\n")
+	return nil
+}
+
+// escapingWriter keeps the messages of a host from controlling the terminal.
+type escapingWriter struct{ io.Writer }
+
+func (w escapingWriter) Write(text []byte) (int, error) {
+	lines := lists.Convert(strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n"), term.SafeText)
+	_, err := io.WriteString(w.Writer, strings.Join(lines, "\n"))
+	return len(text), err
+}
