@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func (s *step) rotateByAge() {
 	s.awaitPromise("one epoch is in use", 0, func() error { return s.verifyEpoch(s.members, false) })
 }
 
-// rotateAtTwoKeepers lets two keepers create epochs with one number. Both commands must name the epoch that wins.
+// rotateAtTwoKeepers lets two keepers create epochs with one number. The loser must rotate again.
 func (s *step) rotateAtTwoKeepers() {
 	s.foundCluster(plainTraits(3, 2))
 	time.Sleep(s.healingTime())
@@ -77,11 +78,12 @@ func (s *step) rotateAtTwoKeepers() {
 	s.users.Wait()
 	time.Sleep(s.healingTime())
 	_, want := s.members[2].listEpochs()
-	for _, r := range results {
-		var got struct{ Fingerprint string }
-		if !r.decodeJSON(&got) || got.Fingerprint != want.Fingerprint {
-			s.failf("one epoch is in use", "got %v, want the fingerprint %s", r, want.Fingerprint)
-		}
+	var reports [2]rotationReport
+	isDecoded := results[0].decodeJSON(&reports[0]) && results[1].decodeJSON(&reports[1])
+	latest := slices.MaxFunc(reports[:], func(a, b rotationReport) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	if !isDecoded || reports[0].Epoch == reports[1].Epoch || latest.Fingerprint != want.Fingerprint {
+		s.failf("one epoch is in use", "got %v, want two epochs, and the fingerprint %s for the later epoch",
+			results, want.Fingerprint)
 	}
 }
 

@@ -1,0 +1,49 @@
+package secgossip
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Keeper a is cut off, and still lists its members as alive. Its rotation overlaps the end of the outage.
+func TestRotationOfAKeeperThatIsBehindMakesANewKey(t *testing.T) {
+	for name, missed := range map[string]struct {
+		hasInstall bool // a has received the first step of the first rotation
+		rotations  int
+	}{"one rotation": {false, 1}, "two rotations": {false, 2}, "half a rotation": {true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				a, k, d := c.host("a"), c.host("k", pki.RoleKeeper), c.host("d")
+				all := []*host{a, k, d, c.host("e"), c.host("f")}
+				c.net.SetDelay(20*time.Millisecond, 30*time.Millisecond)
+				for _, h := range all {
+					h.settings = func(config *Config) { config.Profile = ProfileInternet }
+					if h.start(); h != a {
+						h.join(a)
+					}
+				}
+				time.Sleep(time.Minute)
+				if missed.hasInstall {
+					must(k.node.Install(t.Context(), ignoreProgress))(t)
+				}
+				c.separate(a, all[1:]...)
+				time.Sleep(25 * time.Second)
+				for range missed.rotations {
+					c.rotate(k)
+				}
+				before := primaryEpochs(k)
+				time.AfterFunc(2*time.Second, c.net.Heal)
+				result := c.rotate(a)
+				after := primaryEpochs(all...)
+				if len(after) != 1 || slices.Equal(before, after) || !strings.Contains(after[0], result.Fingerprint) {
+					t.Errorf("the rotation reports %+v, and the hosts use %q, want that key and not %q",
+						result, after, before)
+				}
+			})
+		})
+	}
+}
