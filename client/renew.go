@@ -98,11 +98,25 @@ func (c *Client) renewOnAgentRequest() {
 }
 
 // AwaitRenewal waits for a new certificate if the agent requires one, which happens if the client's keeper was revoked.
-// If the result is true, repeat the refused call.
-func (c *Client) AwaitRenewal() bool { return c.awaitRenewal(context.Background()) }
+// It reports whether such a renewal has succeeded since the last call. A Client repeats a refused call by itself.
+func (c *Client) AwaitRenewal() bool {
+	c.awaitRenewal(context.Background())
+	r := &c.renewals
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	renewed := r.isRenewed
+	r.isRenewed = false
+	return renewed
+}
 
-// awaitRenewal is like AwaitRenewal, but stops waiting when ctx ends.
-func (c *Client) awaitRenewal(ctx context.Context) bool {
+// awaitToken returns the token. It first waits for a renewal that the agent has requested, or until ctx ends.
+func (c *Client) awaitToken(ctx context.Context) string {
+	c.awaitRenewal(ctx)
+	return c.currentIdentity.Load().Token
+}
+
+// awaitRenewal waits for a renewal that the agent has requested, or until ctx ends.
+func (c *Client) awaitRenewal(ctx context.Context) {
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,11 +127,8 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 		case <-underWay: // takes at most renewalTimeout
 		case <-ctx.Done():
 		}
-		r.mu.Lock()
+		r.mu.Lock() // renewIdentity holds the lock until it has replaced the identity and the connections
 	}
-	renewed := r.isRenewed
-	r.isRenewed = false
-	return renewed
 }
 
 // signingToken returns the token for signing a request. It first waits for a renewal that the agent has requested.

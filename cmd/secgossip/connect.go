@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
@@ -183,11 +182,7 @@ func (e *env) callWith(
 	return session.Use(open, func(s *session.Session) error {
 		ctx, cancel := context.WithTimeout(ctx, e.timeout)
 		defer cancel()
-		err := f(ctx, s)
-		if connect.CodeOf(err) == connect.CodeUnauthenticated && s.AwaitRenewal() {
-			err = f(ctx, s) // safe to repeat, because the agent refused the first call
-		}
-		return s.ExplainCallError(err)
+		return s.ExplainCallError(f(ctx, s))
 	})
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
@@ -49,13 +48,12 @@ func inviteAll(
 func inviteOne(
 	ctx context.Context, s *session.Session, order invitationOrder, name pki.Name,
 ) (view invitationView, err error) {
-	now := time.Now()
-	token, err := homedir.SigningToken(s.Operator, now)
+	token, err := s.SigningToken(ctx)
 	if err != nil {
 		return view, err
 	}
 	cluster := s.Operator.Trust.Cluster()
-	invitation := enroll.New(cluster, now.Add(order.valid))
+	invitation := enroll.New(cluster, time.Now().Add(order.valid))
 	invitation.IsShared = order.Hosts > 0
 	keys := invitation.Keys()
 	order.Name, order.Ends = name, invitation.Ends

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -52,6 +54,18 @@ func HasGrant(operator *homedir.Client, verbs ...rpcauth.Verb) bool {
 	return err == nil && slices.ContainsFunc(token.Grants, func(g rpcauth.Grant) bool {
 		return g == rpcauth.Grant(rpcauth.Admin) || slices.Contains(verbs, g.Verb())
 	})
+}
+
+// SigningToken returns the token for a request that the command signs itself. It first makes a call, because the agent
+// may request a renewal, and would then refuse a signed request that contains the old token.
+func (s *Session) SigningToken(ctx context.Context) ([]byte, error) {
+	if _, err := homedir.SigningToken(s.Operator, time.Now()); err != nil {
+		return nil, err
+	}
+	if _, err := s.FetchTrust(ctx, new(secgossipv1.FetchTrustRequest)); rpc.IsConnectionLost(err) {
+		return nil, err
+	}
+	return private.Edit(s.Client).SigningToken(ctx, time.Now())
 }
 
 // SendQuestion is a question.Sender.
