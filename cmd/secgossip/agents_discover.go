@@ -106,17 +106,9 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 		e.checkAgents(ctx, list.home, list.agents[:1]) // stores the first agent's name, to avoid a duplicate
 		list.agents[0] = homedir.AgentAt(list.operator, list.agents[0].Addr)
 	}
-	_, port, _ := net.SplitHostPort(list.agents[0].Addr)
 	var candidates, added []homedir.Agent
-	for _, name := range slices.Sorted(maps.Keys(keepers)) {
-		keeper, err := homedir.ParseAgent(name + "@" + net.JoinHostPort(keepers[name], port))
-		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
-		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // this keeper is probably the first agent
-		hasRoom := len(list.agents)+len(candidates) < homedir.MaxClientAgents
-		isNew := !isOnlyNode && !slices.ContainsFunc(slices.Concat(list.agents, candidates), isListed)
-		if err == nil && hasRoom && isNew {
-			candidates = append(candidates, keeper)
-		}
+	if len(keepers) > 1 || list.agents[0].Node != "" { // otherwise the only keeper is probably the first agent
+		candidates = list.findUnlisted(keepers)
 	}
 	for i, err := range e.checkAgents(ctx, list.home, candidates) {
 		if keeper := candidates[i]; err == nil {
@@ -131,6 +123,20 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 		return nil
 	}
 	return e.storeAddedAgents(list, added)
+}
+
+// findUnlisted returns the keepers that the list lacks and has room for, at the port of its first agent.
+func (list *agentList) findUnlisted(keepers keeperHosts) (unlisted []homedir.Agent) {
+	_, port, _ := net.SplitHostPort(list.agents[0].Addr)
+	for _, name := range slices.Sorted(maps.Keys(keepers)) {
+		keeper, err := homedir.ParseAgent(name + "@" + net.JoinHostPort(keepers[name], port))
+		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
+		hasRoom := len(list.agents)+len(unlisted) < homedir.MaxClientAgents
+		if err == nil && hasRoom && !slices.ContainsFunc(slices.Concat(list.agents, unlisted), isListed) {
+			unlisted = append(unlisted, keeper)
+		}
+	}
+	return unlisted
 }
 
 // checkAgents calls all agents at once as the client of a home, and returns the error of each call. It uses one client,

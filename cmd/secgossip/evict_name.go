@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -26,11 +26,38 @@ func (view *revokedView) markUnknown(warning, name string, commands ...any) {
 	view.unknownWarning = problem.Do(warning, append([]any{term.SafeText(name)}, commands...)...)
 }
 
+// checkName marks the view if the answer shows that no identity has the name.
+func (c *revokeCommand) checkName(view *revokedView, answer *secgossipv1.RevokeNameResponse, lacksInvitation bool) {
+	view.SimilarName = answer.GetNearest()
+	switch name := c.req.GetName(); {
+	case view.hasKeyOf(name):
+	case lacksInvitation:
+		view.markUnknown("{} is not open at this keeper. If it is open at another keeper, it is closed there", name)
+	case isTokenName(name) && !c.isHostOnly:
+		c.e.checkIssuedClient(view, name)
+	case !answer.GetUnknown():
+	case c.req.GetClient():
+		view.markUnknown("no client {} is known", name)
+	case c.isHostOnly:
+		view.markUnknown(unknownNodeWarning, name)
+	default:
+		view.markUnknown("no node {} has been a member here, and no such client is known", name)
+	}
+}
+
+func isTokenName(name string) bool { return strings.HasPrefix(name, string(rpcauth.TokenName(""))) }
+
+// hasKeyOf reports whether a revocation of the name has a key. An identity then has that name.
+func (view *revokedView) hasKeyOf(name string) bool {
+	return slices.ContainsFunc(view.Revocations, func(r revocationView) bool {
+		return r.Name == name && r.PrincipalKey != ""
+	})
+}
+
 // checkNodeName marks the view if the agent does not know the revoked host. It also checks the member list, because a
 // revocation by the root key may lack the key of a known host.
 func checkNodeName(ctx context.Context, s *session.Session, view *revokedView, name string) {
-	hasKey := func(r revocationView) bool { return r.Kind == "node" && r.Name == name && r.PrincipalKey != "" }
-	if slices.ContainsFunc(view.Revocations, hasKey) {
+	if view.hasKeyOf(name) {
 		return
 	}
 	if members := lists.Convert(fetchMembers(ctx, s), (*secgossipv1.Member).GetName); !slices.Contains(members, name) {
@@ -39,17 +66,28 @@ func checkNodeName(ctx context.Context, s *session.Session, view *revokedView, n
 	}
 }
 
-// checkIssuedClient marks the view if this host has an issuing key, but did not issue the revoked client or token.
+// checkIssuedClient marks the view if neither the agent nor this host has issued the revoked client or token. If the
+// agent has not checked the name, only a host with an issuing key decides.
 func (e *env) checkIssuedClient(view *revokedView, name string) {
-	home, dir, err := e.homeWithStateDir()
-	if err != nil || !home.HasIssuer() {
+	if view.check != nil && !view.check.GetLacksToken() {
 		return
 	}
-	tokens, err := home.IssuedTokens(dir, time.Now())
-	if err == nil && !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) }) {
+	tokens := e.listIssuedTokens()
+	isIssuedHere := slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) })
+	if !isIssuedHere && (view.check != nil || len(tokens) > 0) {
 		view.markUnknown("{} is not in {}, which lacks the tokens of other keepers and of earlier versions", name,
 			problem.Here("secgossip pki list"))
 	}
+}
+
+// listIssuedTokens returns the tokens that this home has issued, or nil after an error.
+func (e *env) listIssuedTokens() []*rpcauth.Token {
+	home, dir, err := e.homeWithStateDir()
+	if err != nil {
+		return nil
+	}
+	tokens, _ := home.IssuedTokens(dir, time.Now())
+	return tokens
 }
 
 // hasRootBan reports whether the root key has banned the node. It reports false if the call fails.
@@ -65,21 +103,18 @@ func hasRootBan(ctx context.Context, s *session.Session, name string) bool {
 // warnOfName prints the warnings about an unknown name, and about a lifted ban of the root key.
 func (e *env) warnOfName(view revokedView, name string) {
 	if view.IsUnknown {
-		effect := "The name is revoked anyway"
-		if len(view.listUnchecked()) == 0 && len(view.check.GetSurvivors()) == 0 {
-			effect = "The name is locked out now"
-		}
-		e.warn("check the name: {}. {}", view.unknownWarning, effect)
-	}
-	switch view.SimilarName {
-	case "":
-	case name:
-		e.warn("do you mean the other kind? A name without node or client before it means both")
-	default:
-		e.warn(fmt.Sprintf("do you mean %s?", term.SafeText(view.SimilarName)))
+		e.warn("check the name: {}. The name is revoked anyway", view.unknownWarning)
 	}
 	if view.LiftsRootBan {
 		e.warn("the root key had signed this ban. If the ban must stay, run {}",
-			problem.Here("secgossip ban node {1} --root-file FILE", term.SafeText(name)))
+			problem.Here("secgossip ban node {1} "+e.suggestRootFlag(), name))
 	}
+}
+
+// suggestRootFlag returns the flag that makes a revocation in this home use the root key.
+func (e *env) suggestRootFlag() string {
+	if home, err := e.home(); err == nil && home.HasClientAlone() {
+		return "--via HOST"
+	}
+	return "--root-file FILE"
 }

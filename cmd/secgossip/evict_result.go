@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,12 +17,20 @@ import (
 )
 
 // judgeRevocation prints the gaps in the agent's check, and returns the error for the exit code. isUnknown is true if
-// no identity with the name is known.
-func (c *revokeCommand) judgeRevocation(view revokedView, isUnknown bool) error {
+// no host or client with the name is known. Call it last, because it prints the last line about an unknown name.
+func (c *revokeCommand) judgeRevocation(
+	ctx context.Context, s *session.Session, view revokedView, isUnknown bool,
+) error {
 	if c.req.GetVerb() == "unban" {
 		return view.asError()
 	}
 	c.warnOfRemainders(view)
+	if view.IsUnknown {
+		if err := c.checkTokenOrKey(ctx, s); err != nil {
+			return err
+		}
+		c.showLikelyCommand(view)
+	}
 	check := view.check
 	switch {
 	case len(check.GetSurvivors()) > 0:
@@ -57,7 +66,7 @@ func (c *revokeCommand) warnOfRemainders(view revokedView) {
 			"has checked them. If it has an older version, run this again later",
 			name, term.SafeText(strings.Join(view.SilentKeepers, ", ")))
 	}
-	if view.check.GetClientStays() {
+	if view.check.GetClientStays() && !view.IsUnknown {
 		e.warn("client {} stays valid. {} ends it", name, problem.Here("secgossip evict client {1}", name))
 	}
 	for _, r := range view.Revocations {

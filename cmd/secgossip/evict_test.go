@@ -2,8 +2,11 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
 func TestHostThatWasEnrolledAgainIsListedOnce(t *testing.T) {
@@ -15,5 +18,24 @@ func TestHostThatWasEnrolledAgainIsListedOnce(t *testing.T) {
 	want := "[[KIND NAME SINCE INVITED BY RIGHTS] [node web-2 2026-12-22 11:00 UTC  ] [client web-2 2026-12-22 08:00 UTC  ]]"
 	if got := fmt.Sprint(rows); got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestTextOfAHostStaysTextInTheCommandsOfAnEviction(t *testing.T) {
+	var out strings.Builder
+	e := &env{stdout: &out, stderr: &out}
+	e.printStrandedValues([]*secgossipv1.Value{{Name: "x;id"}})
+	closed := viewOfInvitation(&secgossipv1.OpenInvitation{
+		Name: "y;id", Hosts: 2, ClosedReason: "its inviter was evicted", Replacement: "id",
+	})
+	e.showClosedInvitations(&out, []openInvitationView{closed})
+	c := &revokeCommand{e: e, req: &secgossipv1.RevokeRequest{Verb: "evict", Name: "wbe-1"}}
+	c.showLikelyCommand(revokedView{SimilarName: "--with-invited"})
+	for _, want := range []string{
+		"`secgossip unset 'x;id'`", "`secgossip invite --hosts 2 'y;id'`", "Find the name with `secgossip pki list`",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want it to contain %q", out.String(), want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -15,6 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -50,16 +53,12 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 	return nil
 }
 
-// warnOfUnknownInvitation warns if the invitation to close is not open at this keeper. It prints nothing if
-// the client may not list invitations.
-func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session.Session, id string) {
+// isInvitationUnknown reports whether this keeper lists no invitation with the id. It reports false if the client may
+// not list invitations.
+func isInvitationUnknown(ctx context.Context, s *session.Session, id string) bool {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(invitation *secgossipv1.OpenInvitation) bool { return invitation.GetId() == id }
-	if err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis) {
-		e.warn(fmt.Sprintf(
-			"check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there",
-			term.SafeText(id)))
-	}
+	return err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis)
 }
 
 // openInvitationView is an invitation in the JSON output of `invite --list` and `evict`.
@@ -77,12 +76,33 @@ type openInvitationView struct {
 }
 
 func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView {
-	return openInvitationView{
+	view := openInvitationView{
 		ID: invitation.GetId(), Kind: kindText(invitation.GetClient()),
 		Name: invitation.GetName(), Hosts: int(invitation.GetHosts()),
 		UsedCount: int(invitation.GetUsed()), Inviter: invitation.GetBy(), ExpiresAt: invitation.GetEnds().AsTime(),
-		ClosedReason: invitation.GetClosedReason(), Replacement: invitation.GetReplacement(),
+		ClosedReason: invitation.GetClosedReason(),
 	}
+	if view.ClosedReason != "" {
+		view.Replacement = view.buildReplacement(time.Now())
+	}
+	return view
+}
+
+// buildReplacement returns the command that creates a similar invitation. It rounds the remaining time up to days. The
+// agent also sends such a command, but a stolen host could put any text there.
+func (view openInvitationView) buildReplacement(now time.Time) string {
+	const day = 24 * time.Hour
+	command, name := "secgossip invite", shell.Quote(term.SafeText(strings.TrimLeft(view.Name, "-")))
+	if view.Kind == pki.KindClient.String() {
+		return fmt.Sprintf("%s client %s --grant GRANT", command, name)
+	}
+	if _, err := pki.ParseName(view.Name); err != nil || view.Hosts > 1 { // the name is a pattern
+		command += fmt.Sprintf(" --hosts %d", view.Hosts)
+	}
+	if remaining := view.ExpiresAt.Sub(now); remaining > time.Hour {
+		command += fmt.Sprintf(" --valid %dd", (remaining-pki.Tolerance)/day+1)
+	}
+	return command + " " + name
 }
 
 // showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
@@ -91,7 +111,7 @@ func (e *env) showClosedInvitations(w io.Writer, closed []openInvitationView) {
 		fmt.Fprint(w, e.hint("\n{} for {} is closed, because {}.\n  If you want a new one, run {}\n",
 			term.SafeText(invitation.ID),
 			term.SafeText(invitation.Name), term.SafeText(invitation.ClosedReason),
-			problem.Here(term.SafeText(invitation.Replacement))))
+			problem.Here(invitation.Replacement)))
 	}
 }
 

@@ -11,11 +11,22 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// revokeByRoot signs the revocation with the root key, and then calls sendRevocation.
+// rootRevocation is the eviction, ban or unban of a node with the root key.
+type rootRevocation struct {
+	*revokeCommand
+	home     homedir.Home
+	plan     []rootplan.Line
+	returned []string  // keepers that become valid again
+	signedAt time.Time // not later than the date of the signed revocations
+	viaNode  string    // the name that the host of --via claims; empty without --via
+}
+
+// revokeByRoot signs the revocation with the root key, and sends it to an agent as the home's client.
 func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	e, req := c.e, c.req
 	if req.GetClient() {
@@ -26,58 +37,116 @@ func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	order := homedir.RevokeOrder{Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), StateDir: dir}
-	var valid []string
-	signing, stop := untilSignal(ctx)
-	if c.via != "" {
-		valid, err = c.signVia(signing, order)
-	} else {
-		err = e.withRoot(signing, home, c.root, func(ask homedir.Passphrase) (err error) {
-			req.Signed, valid, err = home.RevokeByRoot(order, ask, time.Now())
-			return err
-		})
-	}
-	if errors.Is(err, secgossip.ErrRevoke) && c.via == "" && home.HasClientAlone() {
-		err = problem.New(err, "this home has no records of the cluster: name a member by --via")
-	}
-	if err == nil && signing.Err() != nil {
-		err = errors.New("interrupted; nothing was revoked")
-	}
-	stop()
-	if err != nil {
+	r := &rootRevocation{revokeCommand: c, home: home}
+	err = r.signOrder(ctx, homedir.RevokeOrder{
+		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), StateDir: dir,
+	})
+	isRefused := errors.Is(err, secgossip.ErrRevoke)
+	switch {
+	case isRefused && c.via == "" && home.HasClientAlone():
+		return problem.New(err, "this home has no records of the cluster: name a member by --via")
+	case isRefused && req.GetVerb() == "unban" && !c.isHostOnly:
+		return e.callAgent(ctx, c.revokeName) // the node has no ban, but the client may have a ban
+	case err != nil:
 		return err
 	}
-	if req.GetVerb() != "unban" {
-		e.avoidAgent(home, req.GetName())
+	return e.callWith(ctx, r.connect, r.sendSigned)
+}
+
+// signOrder signs with the records of this home, or of the host of --via.
+func (r *rootRevocation) signOrder(ctx context.Context, order homedir.RevokeOrder) error {
+	ctx, stop := untilSignal(ctx)
+	defer stop()
+	var err error
+	if r.via != "" {
+		err = r.signVia(ctx, order)
+	} else {
+		err = r.signHere(ctx, order)
 	}
-	err = c.sendRevocation(ctx)
-	for _, name := range valid {
-		e.warn(fmt.Sprintf(
-			"%s had revoked keeper %s, which is valid again: revoke it in the same way if that was right",
-			term.SafeText(req.GetName()), term.SafeText(name)))
-	}
-	if e.change != "" && req.GetVerb() == "evict" && !e.json {
-		fmt.Fprintf(e.stdout, "If %s was stolen, add --since.\n", term.SafeText(req.GetName()))
+	if err == nil && ctx.Err() != nil {
+		return errors.New("interrupted; nothing was revoked")
 	}
 	return err
 }
 
-// signVia signs the revocation of a node, and returns the keepers that become valid again.
-func (c *revokeCommand) signVia(ctx context.Context, order homedir.RevokeOrder) (valid []string, err error) {
-	err = c.e.withLaptop(ctx, c.via, func(ctx context.Context, laptop via.Laptop) error {
-		return laptop.UseRecords(order.Name, func(records via.Records) error {
-			lines, err := records.DescribeRevocation(order, time.Now())
-			if err != nil {
+func (r *rootRevocation) signHere(ctx context.Context, order homedir.RevokeOrder) error {
+	records, err := r.home.ReadOwnRecords(order.StateDir, time.Now())
+	if err != nil {
+		return err
+	}
+	if r.plan, err = records.DescribeRevocation(order, time.Now()); err != nil {
+		return err
+	}
+	// Home.RevokeByRoot reads the records again, because the backup of --root-file may add a root key.
+	return r.signPlan(ctx, func(ask homedir.Passphrase) ([][]byte, []string, error) {
+		return r.home.RevokeByRoot(order, ask, time.Now())
+	})
+}
+
+func (r *rootRevocation) signVia(ctx context.Context, order homedir.RevokeOrder) error {
+	return r.e.withLaptop(ctx, r.via, func(ctx context.Context, laptop via.Laptop) error {
+		return laptop.UseRecords(order.Name, func(records via.Records) (err error) {
+			if r.plan, err = records.DescribeRevocation(order, time.Now()); err != nil {
 				return err
 			}
-			c.e.showPlan(laptop.Host, lines)
-			return c.e.withRoot(ctx, laptop.Home, c.root, func(ask homedir.Passphrase) (err error) {
-				c.req.Signed, valid, err = records.RevokeByRoot(order, ask, time.Now())
-				return err
+			r.viaNode = string(laptop.Membership.Node)
+			r.e.showPlan(laptop.Host, r.plan)
+			return r.signPlan(ctx, func(ask homedir.Passphrase) ([][]byte, []string, error) {
+				return records.RevokeByRoot(order, ask, time.Now())
 			})
 		})
 	})
-	return valid, err
+}
+
+// signPlan warns of each keeper that returns, and then calls sign with the prompt for the passphrase.
+func (r *rootRevocation) signPlan(
+	ctx context.Context, sign func(homedir.Passphrase) (signed [][]byte, returned []string, err error),
+) error {
+	for _, line := range r.plan {
+		if line.Action == "returns" {
+			r.e.warn("keeper {} returns with this plan, because {} has revoked it. "+
+				"To keep it out, stop before the passphrase, and run {}", term.SafeText(line.Name), r.req.GetName(),
+				problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+		}
+	}
+	return r.e.withRoot(ctx, r.home, r.root, func(ask homedir.Passphrase) (err error) {
+		r.signedAt = time.Now().Truncate(time.Second)
+		r.req.Signed, r.returned, err = sign(ask)
+		return err
+	})
+}
+
+// connect returns a session that avoids the agent of the revoked node, and calls the host of --via last.
+func (r *rootRevocation) connect() (*session.Session, error) {
+	e := r.e
+	defer func(typed string) { e.rpcAddr = typed }(e.rpcAddr)                // hints repeat only the user's flags
+	if list, err := e.readAgentList(r.home); err == nil && e.rpcAddr == "" { // e.connect reports the error
+		if agents := r.orderAgents(list.agents); len(agents) > 0 && !slices.Equal(agents, list.agents) {
+			e.rpcAddr = joinAgents(agents, ",")
+		}
+	}
+	return e.connect()
+}
+
+func (r *rootRevocation) orderAgents(all []homedir.Agent) []homedir.Agent {
+	var first, last []homedir.Agent
+	for _, agent := range all {
+		switch {
+		case r.isTarget(agent.Node) && len(all) > 1:
+			r.e.warn("{} is an agent of this client. After its eviction, run {}",
+				agent.Node, problem.Here("secgossip agents remove {1}", agent.Node))
+		case r.via != "" && agent.Node == r.viaNode:
+			last = append(last, agent)
+		default:
+			first = append(first, agent)
+		}
+	}
+	return append(first, last...)
+}
+
+// isTarget reports whether the command locks the node out.
+func (r *rootRevocation) isTarget(node string) bool {
+	return node == r.req.GetName() && r.req.GetVerb() != "unban"
 }
 
 // avoidAgent makes this command call the other agents of the client, if node is one of several agents.

@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -34,7 +35,7 @@ func (e *env) printStrandedValues(stranded []*secgossipv1.Value) {
 	for _, v := range stranded {
 		command := newValueView(v).setCommand()
 		if len(v.GetText()) == 0 {
-			command = "secgossip unset " + term.SafeText(v.GetName())
+			command = "secgossip unset " + shell.Quote(term.SafeText(v.GetName()))
 		}
 		e.warn("new hosts refuse the latest change of {} by {}, because its keeper was evicted. If it is right, "+
 			"repeat it while a keeper is alive: {}", term.SafeText(v.GetName()), term.SafeText(v.GetPrincipal()),

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// sendSigned sends the agent a node's revocations, which the root key has signed. Unless --host is set, it also asks
+// the agent to treat the client of that name alike. Other keepers would otherwise renew an evicted host's client.
+func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) error {
+	e, req := r.e, r.req
+	listed, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
+	if err != nil {
+		return err
+	}
+	former := listed.GetRevocations()
+	if err := r.checkPlanIsComplete(former); err != nil {
+		return err
+	}
+	answer, err := s.Revoke(ctx, req)
+	if connect.CodeOf(err) == connect.CodeAborted { // the revocation holds, and only the new epoch is missing
+		r.warnOfReturnedKeepers(former)
+	}
+	if err != nil {
+		return explainRevoke(err)
+	}
+	view := revokedViewOf(answer)
+	view.ReturnedKeepers = r.returned
+	if req.GetVerb() != "unban" {
+		checkNodeName(ctx, s, &view, req.GetName())
+	}
+	var clientErr error
+	if verb := r.chooseClientVerb(former); verb != "" {
+		clientErr = r.revokeClient(ctx, s, verb, &view)
+	}
+	if err := e.showRevoked(ctx, s, view, req); err != nil {
+		return err
+	}
+	if clientErr != nil {
+		effect := "a client called {} stays valid, if it exists"
+		if req.GetVerb() == "unban" {
+			effect = "the ban of the client {} stays"
+		}
+		e.warn(effect+": {}. On a keeper, run {}", req.GetName(), term.SafeText(rpc.ErrorText(clientErr)),
+			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), req.GetName()))
+	}
+	r.warnOfReturnedKeepers(former)
+	if req.GetVerb() == "evict" && !view.IsUnknown {
+		e.printText("If %s was stolen, add --since.", req.GetName())
+	}
+	return errors.Join(r.confirmAtKeepers(ctx, s), r.judgeRevocation(ctx, s, view, view.IsUnknown))
+}
+
+// checkPlanIsComplete returns an error if the agent has a revocation of a node that would end with its signer, but is
+// missing from the plan. The agent itself accepts the return of a keeper.
+func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) error {
+	for _, one := range former {
+		isPlanned := func(line rootplan.Line) bool { return line.Kind != "client" && line.Name == one.GetName() }
+		if r.isTarget(one.GetKeeper()) && !one.GetClient() && !slices.ContainsFunc(r.plan, isPlanned) {
+			return problem.New(
+				fmt.Errorf("this would cancel the revocation of %q by %s, which the records lack",
+					one.GetName(), r.req.GetName()),
+				"nothing was revoked; use the plain {}, or name a member with current records by --via. "+
+					"After a theft, use --since", problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+		}
+	}
+	return nil
+}
+
+// chooseClientVerb returns the verb for the client of the name, or "" if that client needs no order.
+func (r *rootRevocation) chooseClientVerb(former []*secgossipv1.Revocation) string {
+	verb, name := r.req.GetVerb(), r.req.GetName()
+	isInForceLater := func(one *secgossipv1.Revocation) bool { // an eviction that is dated in the future acts like a ban
+		return one.GetClient() && one.GetName() == name && one.GetBefore().AsTime().After(time.Now())
+	}
+	switch {
+	case r.isHostOnly, verb == "unban" && !slices.ContainsFunc(former, isInForceLater):
+		return ""
+	case verb == "evict" && hasBan(former, pki.KindClient, name): // a keeper refuses to evict a banned name
+		return "ban"
+	}
+	return verb
+}
+
+func hasBan(all []*secgossipv1.Revocation, kind pki.Kind, name string) bool {
+	return slices.ContainsFunc(all, func(one *secgossipv1.Revocation) bool {
+		return one.GetClient() == (kind == pki.KindClient) && one.GetName() == name && one.GetVerb() == "ban"
+	})
+}
+
+// revokeClient asks the agent to revoke the client of the name, and adds the result to the view of the node.
+func (r *rootRevocation) revokeClient(ctx context.Context, s *session.Session, verb string, view *revokedView) error {
+	name := r.req.GetName()
+	answer, err := s.RevokeName(ctx, &secgossipv1.RevokeNameRequest{
+		Verb: verb, Name: name, Kind: "client", Reason: r.req.GetReason(), WithInvited: r.isRecursive,
+	})
+	if err != nil {
+		return err
+	}
+	node := *view
+	*view = revokedViewOf(answer.GetDone())
+	view.addInvited(answer)
+	// If the nearest name is the name itself, the keeper has enrolled a node of that name.
+	if node.IsUnknown && answer.GetNearest() != name {
+		r.checkName(view, answer, false)
+	}
+	view.Revocations = append(node.Revocations, view.Revocations...)
+	view.ClosedInvitations = append(node.ClosedInvitations, view.ClosedInvitations...)
+	view.AcceptedBy, view.ReturnedKeepers = node.AcceptedBy, node.ReturnedKeepers
+	view.check, view.isKindUnknown = mergeChecks(node.check, view.check), view.isKindUnknown || node.IsUnknown
+	return nil
+}
+
+// warnOfReturnedKeepers prints the command that revokes each returned keeper again. former holds the revocations from
+// before the return.
+func (r *rootRevocation) warnOfReturnedKeepers(former []*secgossipv1.Revocation) {
+	for _, name := range r.returned {
+		verb := "evict"
+		if hasBan(former, pki.KindNode, name) {
+			verb = "ban"
+		}
+		r.e.warn("{} had revoked keeper {}, which is valid again. If that revocation was right, run {}, "+
+			"which also ends any later host of this name", r.req.GetName(), term.SafeText(name),
+			problem.Here("secgossip {1} node {2}", verb, term.SafeText(name)).Map(r.addRootFlags))
+	}
+}
+
+// addRootFlags appends the user's flags for the root key to a command line.
+func (c *revokeCommand) addRootFlags(line string) string {
+	for _, flag := range [][2]string{
+		{"--via", c.via}, {"--root-file", c.root.file}, {"--passphrase-file", c.root.passphraseFile},
+	} {
+		if flag[1] != "" {
+			line += " " + flag[0] + " " + shell.Quote(flag[1])
+		}
+	}
+	return line
+}
