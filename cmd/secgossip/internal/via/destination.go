@@ -16,10 +16,27 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// target is a destination in a form that ssh understands.
+// target is a destination, split into the arguments of ssh. ssh itself understands neither HOST:PORT nor [IPv6].
 type target struct {
-	argument string // for ssh
-	host     string // name, alias or IP address
+	user string // empty, or a name with "@"
+	host string // name, alias or IP address
+	port string // empty for the port in the settings of ssh
+}
+
+// listArguments returns the last arguments for ssh.
+func (t target) listArguments() []string {
+	if t.port == "" {
+		return []string{"--", t.user + t.host}
+	}
+	return []string{"-p", t.port, "--", t.user + t.host}
+}
+
+// formatLogin returns the command with which the user can try the login.
+func (t target) formatLogin() problem.Fix {
+	if t.port == "" {
+		return problem.Here("ssh {1}", t.user+t.host)
+	}
+	return problem.Here("ssh -p {1} {2}", t.port, t.user+t.host)
 }
 
 // CheckDestination returns a usage error unless text names one host for ssh.
@@ -32,15 +49,13 @@ func CheckDestination(text string) error {
 func parseDestination(text string) (target, error) {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@:/[]"
 	isOther := func(r rune) bool { return !strings.ContainsRune(allowed, r) }
-	t := target{text, text[strings.LastIndexByte(text, '@')+1:]}
-	// Outside a URL, ssh takes a port or brackets for a part of the name.
-	if !strings.HasPrefix(text, "ssh://") && (strings.Count(t.host, ":") == 1 || strings.Contains(t.host, "[")) {
-		t.argument = "ssh://" + text
+	rest, isURL := strings.CutPrefix(text, "ssh://")
+	userEnd := strings.LastIndexByte(rest, '@') + 1
+	t := target{user: rest[:userEnd], host: rest[userEnd:]}
+	if isURL || strings.Count(t.host, ":") == 1 || strings.Contains(t.host, "[") {
+		t.host, t.port = splitPort(t.host)
 	}
-	if strings.HasPrefix(t.argument, "ssh://") {
-		t.host = hostOfURL(t.argument)
-	}
-	if t.host == "" || t.host[0] == '-' || text[0] == '-' || strings.ContainsFunc(text, isOther) {
+	if t.host == "" || t.host[0] == '-' || rest[0] == '-' || strings.ContainsFunc(text, isOther) {
 		return target{}, problem.New(
 			fmt.Errorf("%w: --via %.80q: want [USER@]HOST, [USER@]HOST:PORT or [USER@][IPv6]:PORT",
 				session.ErrUsage, text),
@@ -49,30 +64,33 @@ func parseDestination(text string) (target, error) {
 	return t, nil
 }
 
-// hostOfURL returns the host of a URL for ssh. It returns "" if the URL has a path or an invalid port.
-func hostOfURL(text string) string {
-	address, err := url.Parse(text)
+// splitPort splits HOST[:PORT] as in a URL. The host is empty if the text has a path or an invalid port.
+func splitPort(text string) (host, port string) {
+	address, err := url.Parse("ssh://" + text)
 	if err != nil || len(address.Path) > len("/") {
-		return ""
+		return "", ""
 	}
-	if port, err := strconv.ParseUint(cmp.Or(address.Port(), "22"), 10, 16); err != nil || port == 0 {
-		return ""
+	if number, err := strconv.ParseUint(cmp.Or(address.Port(), "22"), 10, 16); err != nil || number == 0 {
+		return "", ""
 	}
-	return address.Hostname()
+	return address.Hostname(), address.Port()
 }
 
-// resolveAlias returns the name or IP address that the settings of ssh give to the host.
-func (t target) resolveAlias(ctx context.Context) string {
-	if net.ParseIP(t.host) != nil {
-		return t.host
-	}
-	config, _ := exec.CommandContext(ctx, "ssh", "-G", "--", t.argument).Output() // the login reports a failure
+// readSettings returns the name or IP address that the settings of ssh give to the host, and reports whether ssh
+// reaches the host through another program or host.
+func (t target) readSettings(ctx context.Context) (address string, hasBastion bool) {
+	address = t.host
+	// The login reports a failure of ssh.
+	config, _ := exec.CommandContext(ctx, "ssh", append([]string{"-G"}, t.listArguments()...)...).Output()
 	for line := range strings.Lines(string(config)) {
-		if words := strings.Fields(line); len(words) == 2 && words[0] == "hostname" {
-			return words[1]
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), " "); {
+		case key == "hostname" && net.ParseIP(t.host) == nil:
+			address = value
+		case key == "proxyjump", key == "proxycommand":
+			hasBastion = true
 		}
 	}
-	return t.host
+	return address, hasBastion
 }
 
 // PublicIP returns the address of the host if that is a public IP address, and otherwise the zero address.
@@ -86,8 +104,13 @@ func (h *Host) PublicIP() netip.Addr {
 // findAddress returns the name or IP address at which the laptop should call the host's agent.
 func (h *Host) findAddress(_ context.Context, setup Setup) string {
 	if advertised := setup.Settings.Advertise; len(advertised) > 0 {
-		bare, _, _ := net.SplitHostPort(advertised[0]) // empty without a port
-		return cmp.Or(bare, strings.Trim(advertised[0], "[]"))
+		return stripPort(advertised[0])
 	}
 	return h.address
+}
+
+// stripPort returns the name or IP address in a value of --advertise.
+func stripPort(address string) string {
+	bare, _, _ := net.SplitHostPort(address) // empty without a port
+	return cmp.Or(bare, strings.Trim(address, "[]"))
 }

@@ -1,9 +1,9 @@
 package via
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -24,53 +24,6 @@ type Laptop struct {
 type Result struct {
 	AgentState
 	Agent homedir.Agent // where the laptop calls a keeper
-}
-
-// CheckFounding returns an error unless home is new, or has begun this very founding.
-func CheckFounding(home homedir.Home, req homedir.InitRequest, destination string) error {
-	switch f := home.ReadFounding(); {
-	case f == homedir.Founding{}:
-		return home.CheckNew()
-	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination:
-		return problem.New(fmt.Errorf("%s is %w: it has begun another founding", home, homedir.ErrExists),
-			"finish it with {}, or name another folder by --home",
-			problem.Here("secgossip init --cluster {1} --node {2} --via {3}", f.Cluster, f.Node, f.Host))
-	}
-	return nil
-}
-
-// FoundCluster creates the root key on the laptop, and the first keeper on the host. askNew returns the passphrase for
-// a new root key, and ask returns the passphrase of an existing root key.
-func (l Laptop) FoundCluster(
-	ctx context.Context, req homedir.InitRequest, setup Setup, askNew, ask homedir.Passphrase,
-) (_ Result, err error) {
-	if l.Home.ReadFounding() == (homedir.Founding{}) {
-		if l.Membership.Node != "" {
-			return Result{}, l.newWrongHostError("belongs to a cluster already")
-		}
-		if req.Passphrase, err = askNew(); err != nil {
-			return Result{}, err
-		}
-		defer clear(req.Passphrase)
-		if err := l.Home.InitLaptop(ctx, req, l.Destination, time.Now()); err != nil {
-			return Result{}, err
-		}
-		ask = func() ([]byte, error) { return bytes.Clone(req.Passphrase), nil }
-	}
-	founding := l.Home.ReadFounding()
-	if l.Membership.Node == "" && !founding.HasKeeper {
-		err = l.Home.UseRoot(ask, func(root *pki.Authority) error {
-			return l.certifyHost(root, promoteRequest{Setup: setup, Bundle: root.Trust().Bundle()})
-		})
-	}
-	if err := cmp.Or(err, l.checkMember(setup.Node)); err != nil {
-		return Result{}, err
-	}
-	founding.HasKeeper = true
-	if err := l.Home.StoreFounding(founding); err != nil {
-		return Result{}, err
-	}
-	return l.StartNode(ctx, setup)
 }
 
 // AddHost enrolls the host unless it is a member, promotes it if the setup is for a keeper, and starts its agent.
@@ -109,15 +62,25 @@ func (l Laptop) AddHost(
 	return l.StartNode(ctx, setup)
 }
 
+var errOtherCluster = errors.New("belongs to another cluster")
+
+// reuseHint returns the steps for a host that has the identity of another cluster.
+func reuseHint() problem.Fix {
+	return problem.Do("nothing was changed; check --via. To reuse the host, evict it from its cluster, "+
+		"and run {} on it as root. Then repeat the command",
+		problem.OnOther("test ! -e /etc/secgossip/ca/root.key.age && systemctl disable --now secgossip && "+
+			"rm -r /etc/secgossip /var/lib/secgossip"))
+}
+
 // checkCluster returns an error unless the host is a node of the laptop's cluster.
 func (l Laptop) checkCluster() error {
 	switch cluster, err := l.Home.Cluster(); {
 	case err != nil:
 		return err
 	case l.Membership.Node == "":
-		return l.newWrongHostError("is no member")
+		return l.newWrongHostError(errors.New("is no member"))
 	case l.Membership.Cluster != cluster:
-		return l.newWrongHostError("belongs to another cluster")
+		return l.newWrongHostError(errOtherCluster)
 	}
 	return nil
 }
@@ -125,10 +88,12 @@ func (l Laptop) checkCluster() error {
 // checkMember returns an error unless the host is the valid node with this name.
 func (l Laptop) checkMember(name pki.Name) error {
 	switch err := l.checkCluster(); {
+	case errors.Is(err, errOtherCluster):
+		return problem.New(err, "{}", reuseHint())
 	case err != nil:
 		return err
 	case l.Membership.Node != name:
-		return l.newWrongHostError(fmt.Sprintf("is the node %.64q, and not %s", l.Membership.Node, name))
+		return l.newWrongHostError(fmt.Errorf("is the node %.64q, and not %s", l.Membership.Node, name))
 	case l.Membership.IsEnded:
 		return problem.New(fmt.Errorf("%s is the evicted node %s", l.Destination, name),
 			"nothing was changed; reinstall that host, and repeat the command")
@@ -136,8 +101,8 @@ func (l Laptop) checkMember(name pki.Name) error {
 	return nil
 }
 
-func (l Laptop) newWrongHostError(fact string) error {
-	return problem.New(fmt.Errorf("%w: %s %s", session.ErrUsage, l.Destination, fact),
+func (l Laptop) newWrongHostError(fact error) error {
+	return problem.New(fmt.Errorf("%w: %s %w", session.ErrUsage, l.Destination, fact),
 		"nothing was changed; check the name and --via")
 }
 

@@ -21,7 +21,8 @@ const (
 
 	// relayCommand starts the Server. sudo runs nothing else, so a rule for `pki relay` is enough. The command names
 	// /usr/local/bin, because the path of sudo may lack that folder.
-	relayCommand = `sh -c 'p=secgossip; test -e /usr/bin/$p || { test -x /usr/local/bin/$p && p=/usr/local/bin/$p; }; ` +
+	relayCommand = `sh -c 'p=secgossip; ` +
+		`test -e /usr/bin/$p || { test -x /usr/local/bin/$p && p=/usr/local/bin/$p; }; ` +
 		`set -- $p pki relay; ` + runAsRoot + `test $s = 2 && exit 91; command -v $p >/dev/null || exit 90; exit $s'`
 )
 
@@ -50,7 +51,8 @@ func logIn(ctx context.Context, destination, command string, prompter *prompt.Pr
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Destination: destination, address: t.resolveAlias(ctx)}
+	h := &Host{Destination: destination}
+	h.address, h.HasBastion = t.readSettings(ctx)
 	sshCtx, endSSH := context.WithCancel(ctx)
 	h.endSSH = endSSH
 	sudo := &sudoDialog{ctx: sshCtx, host: h, name: t.host, prompter: prompter}
@@ -99,8 +101,7 @@ func explainLogin(destination string, t target, exitCode int) error {
 	install := problem.Do("secgossip install PACKAGES --via {}", destination)
 	switch exitCode {
 	case exitSSHFails, exitBySignal:
-		return fail("ssh cannot log in to "+destination, "make {} work, and repeat the command",
-			problem.Here("ssh {1}", t.argument))
+		return fail("ssh cannot log in to "+destination, "make {} work, and repeat the command", t.formatLogin())
 	case exitNoProgram:
 		return fail("secgossip is not installed on "+destination, "run {}, and repeat the command", install)
 	case exitOldProgram:
@@ -113,5 +114,5 @@ func explainLogin(destination string, t target, exitCode int) error {
 			"see its message above. Log in as root, or as a user that sudo allows")
 	}
 	return fail(fmt.Sprintf("the login %s has ended with code %d, and has not run the command", destination, exitCode),
-		"see the host's message above, or try {}", problem.Here("ssh {1}", t.argument))
+		"see the host's message above, or try {}", t.formatLogin())
 }

@@ -17,13 +17,13 @@ import (
 
 func TestDestinationIsOnlyAHost(t *testing.T) {
 	for text, want := range map[string]target{
-		"web-1":                       {"web-1", "web-1"},
-		"root@203.0.113.7":            {"root@203.0.113.7", "203.0.113.7"},
-		"root@2001:db8::1":            {"root@2001:db8::1", "2001:db8::1"},
-		"ssh://me@[2001:db8::1]:2222": {"ssh://me@[2001:db8::1]:2222", "2001:db8::1"},
-		"web-1:2222":                  {"ssh://web-1:2222", "web-1"},
-		"root@[2001:db8::1]":          {"ssh://root@[2001:db8::1]", "2001:db8::1"},
-		"[2001:db8::1]:2222":          {"ssh://[2001:db8::1]:2222", "2001:db8::1"},
+		"web-1":                       {"", "web-1", ""},
+		"dana@corp@203.0.113.7":       {"dana@corp@", "203.0.113.7", ""},
+		"root@2001:db8::1":            {"root@", "2001:db8::1", ""},
+		"ssh://me@[2001:db8::1]:2222": {"me@", "2001:db8::1", "2222"},
+		"ssh://web-1/":                {"", "web-1", ""},
+		"web-1:2222":                  {"", "web-1", "2222"},
+		"root@[2001:db8::1]":          {"root@", "2001:db8::1", ""},
 	} {
 		if got, err := parseDestination(text); got != want {
 			t.Errorf("%q: got %v (%v), want %v", text, got, err, want)
@@ -51,7 +51,7 @@ func FuzzDestination(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		got, err := parseDestination(text)
-		if err == nil && (got.argument[0] == '-' || got.host[0] == '-' || strings.ContainsAny(got.argument, " $`;%\n")) {
+		if all := got.user + got.host + got.port; err == nil && (all[0] == '-' || got.host[0] == '-' || strings.ContainsAny(all, " $`;%\n")) {
 			t.Errorf("%q: got %v, want a usage error", text, got)
 		}
 	})

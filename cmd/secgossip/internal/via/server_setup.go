@@ -3,15 +3,21 @@ package via
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/sharedfile"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
 )
 
 // KeeperRPC is the RPC address of a new keeper. Clients on other hosts must reach that keeper.
@@ -29,6 +35,36 @@ func (s *Server) findMissingSettings(setup Setup) ([]byte, error) {
 	return first.MarshalFor(s.Home)
 }
 
+// updateSettings makes the settings of the home agree with a setup, and reports whether a file has changed.
+func (s *Server) updateSettings(setup Setup) (hasChanged bool, err error) {
+	corrected, err := setup.Settings.CorrectAdvertise(s.Home)
+	if err != nil {
+		return false, err
+	}
+	for path, content := range corrected {
+		if err := sharedfile.Replace(path, content, func(string, ...any) {}); err != nil { // root needs no warning
+			return false, err
+		}
+	}
+	config, err := s.findMissingSettings(setup)
+	if err != nil || config == nil {
+		return len(corrected) > 0, err
+	}
+	return true, s.Home.AddSettings(config)
+}
+
+// describeOtherSettings returns a warning for each setting that applies although the setup does not ask for it.
+func (s *Server) describeOtherSettings(setup Setup) []string {
+	warnings := setup.Settings.DescribeOtherHandlerSettings(s.Home)
+	own, _ := settings.ReadAdvertise(s.Home)
+	isDefault := func(address string) bool { return stripPort(address) == setup.PublicIP.String() }
+	if len(setup.Settings.Advertise) == 0 && setup.PublicIP.IsValid() && !slices.ContainsFunc(own, isDefault) {
+		warnings = append(warnings, fmt.Sprintf(
+			"the settings advertise %q, and not %s. To change that, add --advertise", own, setup.PublicIP))
+	}
+	return warnings
+}
+
 func (s *Server) enrollNode(ctx context.Context, req *enrollRequest) error {
 	invitation, err := enroll.Find([]byte(req.Invitation))
 	if err != nil {
@@ -44,6 +80,11 @@ func (s *Server) enrollNode(ctx context.Context, req *enrollRequest) error {
 }
 
 func (s *Server) installIssuer(ctx context.Context, req *promoteRequest, options homedir.KeeperOptions) (err error) {
+	defer func() {
+		if session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired) {
+			err = problem.New(err, "the clocks of the laptop and this host differ; set both, and repeat the command")
+		}
+	}()
 	issuer := homedir.CertifiedIssuer{Key: s.issuingKey, Chain: req.Chain}
 	if req.Bundle == nil {
 		return s.Home.Promote(issuer, options, time.Now())
@@ -57,24 +98,22 @@ func (s *Server) installIssuer(ctx context.Context, req *promoteRequest, options
 
 // startNode completes the settings, starts the agent, and waits until the agent has joined.
 func (s *Server) startNode(ctx context.Context, setup Setup, options homedir.KeeperOptions) (AgentState, error) {
-	config, err := s.findMissingSettings(setup)
-	if err == nil && config != nil {
-		err = s.Home.AddSettings(config)
+	if setup.IsKeeper {
+		if err := s.Home.AddKeeperClient(ctx, setup.Node, options, time.Now()); err != nil {
+			return AgentState{}, err
+		}
 	}
-	if err == nil && setup.IsKeeper {
-		err = s.Home.AddKeeperClient(ctx, setup.Node, options, time.Now())
-	}
+	mustRestart, err := s.updateSettings(setup)
 	if err != nil {
 		return AgentState{}, err
 	}
-	mustRestart := config != nil
 	if setup.IsKeeper { // a running agent opens its new issuing key at a reload
 		agent := connectAgent(s.Home)
 		defer agent.Close()
 		_, err := rpc.CallWithTimeout(ctx, joinTimeout, agent.Reload, new(secgossipv1.ReloadRequest))
 		mustRestart = mustRestart || err != nil
 	}
-	state := AgentState{RPCPort: settings.RPCListenerOf(s.Home).Port()}
+	state := AgentState{RPCPort: settings.RPCListenerOf(s.Home).Port(), Warnings: s.describeOtherSettings(setup)}
 	state.StartCommand, err = s.StartAgent(ctx, setup.Settings, mustRestart)
 	if err != nil || state.StartCommand != "" {
 		return state, err

@@ -1,0 +1,91 @@
+package via
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// CheckFounding returns an error unless home is new, or has begun this very founding.
+func CheckFounding(home homedir.Home, req homedir.InitRequest, destination string) error {
+	f := home.ReadFounding()
+	f.Life = cmp.Or(f.Life, req.Life) // an earlier version has not stored the lifetime
+	switch {
+	case f.Node == "" && home.IsLaptop():
+		return problem.New(fmt.Errorf("%s is %w: it has a cluster", home, homedir.ErrExists), "{}", lostKeeperHint())
+	case f.Node == "":
+		return home.CheckNew()
+	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination || f.Life != req.Life:
+		return problem.New(fmt.Errorf("%s is %w: it has begun another founding", home, homedir.ErrExists),
+			"finish it with {}, or name another folder by --home",
+			problem.Here("secgossip init --cluster {1} --node {2} --via {3} --life {4}",
+				f.Cluster, f.Node, f.Host, f.Life))
+	}
+	return nil
+}
+
+// lostKeeperHint returns the steps after the first keeper was reinstalled. No step removes the root key.
+func lostKeeperHint() problem.Fix {
+	return problem.Do("nothing was changed, and the root key stays in this home. "+
+		"If the first keeper was reinstalled, make another member a keeper with {}. "+
+		"For a new cluster, name another folder by --home",
+		problem.Here("secgossip invite NAME --role keeper --via HOST"))
+}
+
+// FoundCluster creates the root key on the laptop, and the first keeper on the host. askNew returns the passphrase for
+// a new root key, and ask returns the passphrase of an existing root key.
+func (l Laptop) FoundCluster(
+	ctx context.Context, req homedir.InitRequest, setup Setup, askNew, ask homedir.Passphrase,
+) (_ Result, err error) {
+	if l.Home.ReadFounding() == (homedir.Founding{}) {
+		if l.Membership.Node != "" {
+			return Result{}, problem.New(
+				fmt.Errorf("%w: %s belongs to a cluster already", session.ErrUsage, l.Destination), "{}", reuseHint())
+		}
+		if req.Passphrase, err = askNew(); err != nil {
+			return Result{}, err
+		}
+		defer clear(req.Passphrase)
+		if err := l.Home.InitLaptop(ctx, req, l.Destination, time.Now()); err != nil {
+			return Result{}, err
+		}
+		ask = func() ([]byte, error) { return bytes.Clone(req.Passphrase), nil }
+	}
+	founding := l.Home.ReadFounding()
+	if l.Membership.Node == "" {
+		if founding.HasKeeper {
+			return Result{}, problem.New(
+				fmt.Errorf("%w: %s no longer has the keys of the first keeper", session.ErrUsage, l.Destination),
+				"{}", lostKeeperHint())
+		}
+		if err := l.Home.UseRoot(ask, func(root *pki.Authority) error {
+			return l.certifyHost(root, promoteRequest{Setup: setup, Bundle: root.Trust().Bundle()})
+		}); err != nil {
+			return Result{}, explainRootDate(err)
+		}
+	}
+	if err := l.checkMember(setup.Node); err != nil {
+		return Result{}, err
+	}
+	founding.HasKeeper = true
+	if err := l.Home.StoreFounding(founding); err != nil {
+		return Result{}, err
+	}
+	return l.StartNode(ctx, setup)
+}
+
+// explainRootDate adds a hint if the root key of a new cluster is not valid by the laptop's clock.
+func explainRootDate(err error) error {
+	if !session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired) {
+		return err
+	}
+	return problem.New(err, "if this machine's clock is wrong, set it. Otherwise a wrong clock has dated the "+
+		"root key. That key stays in this home, so begin again with another folder in --home")
+}
