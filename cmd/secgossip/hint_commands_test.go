@@ -52,6 +52,7 @@ func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
 		t.Fatalf("got %d commands in the source, want at least 50", len(commands))
 	}
 	t.Chdir(t.TempDir())
+	t.Setenv("PATH", t.TempDir()) // a command with --via must not start ssh for a placeholder such as HOST
 	if err := os.WriteFile("FILE", []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
