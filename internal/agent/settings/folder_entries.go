@@ -24,9 +24,10 @@ func (s Settings) findFolderEntry(program string) handler.Spec {
 	return handler.Spec{Name: name, Filters: filtersForName(program), Settings: s.handlerRights, LacksEntry: true}
 }
 
-// HasFolderEntry reports whether an entry holds the settings for this handler of the folder.
+// HasFolderEntry reports whether an entry holds the settings for this handler of the folder, or names its program.
 func (s Settings) HasFolderEntry(name string) bool {
-	return !s.findFolderEntry(strings.TrimPrefix(name, folderPrefix)).LacksEntry
+	program := strings.TrimPrefix(name, folderPrefix)
+	return !s.findFolderEntry(program).LacksEntry || s.referencesProgram("handlers", program)
 }
 
 // CheckFolderEntries returns an error for each entry whose settings reach no program in files.
