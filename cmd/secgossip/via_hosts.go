@@ -7,12 +7,13 @@ import (
 	"unicode"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // parseHosts returns the destinations in the value of --via HOST[,HOST...], in their order and without repetitions.
 // Blanks and line ends also separate hosts, as in "$(cat hosts)". An empty entry between commas is an error, because
-// an unset variable must not leave a host out. via.Connect checks each destination.
+// an unset variable must not leave a host out. So is a wrong destination, before any host has changed.
 func parseHosts(list string) ([]string, error) {
 	var hosts []string
 	for entry := range strings.SplitSeq(list, ",") {
@@ -22,6 +23,9 @@ func parseHosts(list string) ([]string, error) {
 				"name each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
 		}
 		for _, host := range words {
+			if err := via.CheckDestination(host); err != nil {
+				return nil, err
+			}
 			if !slices.Contains(hosts, host) {
 				hosts = append(hosts, host)
 			}

@@ -19,8 +19,8 @@ func TestListOfHostsKeepsItsOrderWithoutRepetitions(t *testing.T) {
 	}
 }
 
-func TestListOfHostsWithAnEmptyEntryIsRefused(t *testing.T) {
-	for _, list := range []string{"", " ", "a,", ",a", "a, ,b"} {
+func TestListOfHostsWithAnEmptyOrWrongEntryIsRefused(t *testing.T) {
+	for _, list := range []string{"", " ", "a,", ",a", "a, ,b", "a,-v"} {
 		if got, err := parseHosts(list); !errors.Is(err, session.ErrUsage) {
 			t.Errorf("%q: got %q (%v), want a usage error", list, got, err)
 		}

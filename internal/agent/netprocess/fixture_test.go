@@ -78,6 +78,6 @@ func check(t *testing.T, err error) {
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
 	settings := loopback.Settings("event-handler=member-failed=/bin/true")
-	_, failure := runner.Check(newHome(t), settings)
+	_, failure := runner.Check(newHome(t), settings, nil)
 	return failure == nil
 }

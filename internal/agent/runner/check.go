@@ -14,9 +14,9 @@ import (
 )
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
-// provider. It also returns the warnings about signers. It changes nothing.
-func Check(home homedir.Home, chosen settings.Settings) (warnings []error, _ error) {
-	chosen = withFolderHandlers(home, chosen)
+// provider. It also returns the warnings about signers. programs is the folder of handlers. Check changes nothing.
+func Check(home homedir.Home, chosen settings.Settings, programs []settings.FolderEntry) (warnings []error, _ error) {
+	chosen, _ = chosen.WithFolderHandlers(programs)
 	_, err := chooseAccount(home, chosen)
 	problems := []error{err, checkStateDir(home, chosen.StateDir)}
 	r := &Runner{

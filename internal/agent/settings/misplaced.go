@@ -29,7 +29,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 			name, path := entry.Name(), filepath.Join(dir, entry.Name())
 			stem, _, _ := strings.Cut(name, ".")
 			switch {
-			case !entry.Type().IsRegular() || isIgnoredName(name) || folder == "." && isConfig(name):
+			case !entry.Type().IsRegular() || IsIgnoredName(name) || folder == "." && isConfig(name):
 			case isSettingsFile(name):
 				if !isRead(dir) && !isRead(path) && containsSettings(path) {
 					files = append(files, UnusedFile{

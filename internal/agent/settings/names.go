@@ -17,12 +17,12 @@ var settingsExtensions = []string{".yaml", ".yml", ".json"}
 // isSettingsFile reports whether a file with this name in a settings folder is read. Hidden files are not
 // read, because macOS creates ._x.yaml next to x.yaml.
 func isSettingsFile(name string) bool {
-	return !isIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
+	return !IsIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
 }
 
-// isIgnoredName reports whether name looks like a hidden, backup, disabled or example file, such as editors
+// IsIgnoredName reports whether name looks like a hidden, backup, disabled or example file, such as editors
 // and package managers create.
-func isIgnoredName(name string) bool {
+func IsIgnoredName(name string) bool {
 	name = strings.ToLower(name)
 	ending := filepath.Ext(name)
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~") ||
@@ -103,7 +103,7 @@ func (f *Files) listUnread() (paths []string) {
 		entries, _ := os.ReadDir(folder) // Read reports unreadable folders
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(folder, entry.Name())
-			if !entry.Type().IsRegular() || isIgnoredName(name) || !ignored(name) {
+			if !entry.Type().IsRegular() || IsIgnoredName(name) || !ignored(name) {
 				continue
 			}
 			// An editor may append .txt. Such a file counts even if all its keys are misspelled.

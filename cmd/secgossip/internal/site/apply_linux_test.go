@@ -1,0 +1,166 @@
+package site
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+func TestMain(m *testing.M) {
+	handler.ShimMain()
+	os.Exit(m.Run())
+}
+
+// fakeAgent counts reloads, and fails as the test has chosen.
+type fakeAgent struct {
+	isStopped              bool
+	reloads                int
+	titles                 []string
+	reloadErr, handlersErr error
+}
+
+func (a *fakeAgent) IsRunning() bool { return !a.isStopped }
+
+func (a *fakeAgent) Reload() ([]string, error) {
+	if a.reloads++; a.reloads == 1 {
+		return nil, a.reloadErr
+	}
+	return nil, nil
+}
+
+func (a *fakeAgent) AwaitHandlers(titles []string) error {
+	a.titles = titles
+	return a.handlersErr
+}
+
+// newHome returns a home with the given files. Its settings work without a free port and without a full sandbox.
+func newHome(t *testing.T, pairs ...string) string {
+	home := t.TempDir()
+	must(t, os.Chmod(home, 0o755))
+	writeFiles(t, home, append(pairs, "node/key", "", "config.d/00-setup.yaml", "handler-sandbox: reduced\n",
+		"config.yaml", "bind: 127.0.0.1:0\nrpc-addr: 127.0.0.1:0\n")...)
+	return home
+}
+
+func expectReport(t *testing.T, home string, order Order, want Report) Report {
+	t.Helper()
+	got, err := Apply(homedir.Home(home), order, new(fakeAgent))
+	must(t, err)
+	if want.HasAgent = true; want.Copies != "" {
+		want.Copies = cmp.Or(got.Copies, want.Copies) // the name is random
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("got  %+v\nwant %+v", got, want)
+	}
+	return got
+}
+
+func TestApplyLosesNoFileOfTheAdministrator(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o077))
+	home := newHome(t, "signers/replaced", "by hand", "signers/other", "", "signers/equal", "1")
+	order := Order{Files: filesOf("signers/replaced", "1", "signers/equal", "1", "signers/edited", "1", "handlers/a", script)}
+	want := Report{
+		New: []string{"signers/edited", "handlers/a"}, Changed: []string{"signers/replaced"},
+		OnlyOnHost: []string{"signers/other"},
+	}
+	before := readTree(t, home)
+	expectReport(t, home, Order{Files: order.Files, IsDryRun: true}, want)
+	expectTree(t, home, before)
+
+	want.Copies = "a folder"
+	copies := expectReport(t, home, order, want).Copies
+	expectTree(t, copies, map[string]string{"signers/replaced": "-rw-r--r-- by hand"})
+	expectTree(t, filepath.Join(home, "handlers"), map[string]string{"a": "-rwxr-xr-x " + script})
+	expectReport(t, home, order, Report{OnlyOnHost: want.OnlyOnHost})
+
+	writeFiles(t, home, "signers/edited", "by hand")
+	foreign := []string{"signers/edited", "signers/equal", "signers/other"}
+	expectReport(t, home, Order{Files: filesOf("signers/replaced", "2")},
+		Report{Changed: want.Changed, OnlyOnHost: append([]string{"handlers/a"}, foreign...)})
+	expectReport(t, home, Order{Prune: true}, Report{Removed: []string{"handlers/a", "signers/replaced"}, OnlyOnHost: foreign})
+}
+
+func TestCheckRefusesWithThePathsOfTheHome(t *testing.T) {
+	home := newHome(t, "handlers/a", script)
+	before := readTree(t, home)
+	for _, c := range []struct{ name, content, want string }{
+		{"config.d/a.yaml", "handlers: [", home + "/config.d/a.yaml: line"},
+		{"config.d/a.yaml", "handlers: [{name: a, user: nosuchuser}]", "nosuchuser"},
+		{"config.d/a.yaml", "handlers: [{name: a, writable: /no/such/path}]", `"/no/such/path" does not exist`},
+		{"config.d/a.yaml", "handlers: [{name: b, network: yes}]", `"handlers/b" has no effect`},
+		{"config.d/a.yaml.txt", "tag: {a: b}", "because of its name"},
+		{"handlers/a", "#!/no/such/shell\n", `interpreter of "` + home + `/handlers/a"`},
+		{"handlers/b", "\ufeff" + script, "byte-order mark"},
+	} {
+		agent := new(fakeAgent)
+		got, err := Apply(homedir.Home(home), Order{Files: filesOf(c.name, c.content, "signers/a", "")}, agent)
+		if err != nil || !strings.Contains(got.Mistakes, c.want) || agent.reloads > 0 {
+			t.Errorf("%q: got %q (%v) and %d reloads, want %q and none", c.content, got.Mistakes, err, agent.reloads, c.want)
+		}
+		expectTree(t, home, before)
+	}
+}
+
+func TestHostChecksNamesAndSizes(t *testing.T) {
+	home := newHome(t)
+	before := readTree(t, home)
+	for _, files := range [][]File{
+		filesOf("node/key", "a"), filesOf("signers/../node/key", "a"), filesOf("config.yaml", ""),
+		filesOf("config.d/00-setup.yaml", ""), filesOf("signers/a", "1", "signers/a", "2"), filesOf("signers/a\n", ""),
+		{{"signers/a", make([]byte, maxTotalSize)}, {"signers/b", make([]byte, 1)}},
+	} {
+		if _, err := Apply(homedir.Home(home), Order{Files: files}, new(fakeAgent)); err == nil {
+			t.Errorf("%q: got no error, want a refusal", files[0].Name)
+		}
+		expectTree(t, home, before)
+	}
+}
+
+func TestHostRestoresItsFilesIfTheAgentRefusesThem(t *testing.T) {
+	refusal := errors.New("refused")
+	for _, agent := range []*fakeAgent{{reloadErr: refusal}, {handlersErr: refusal}} {
+		home := newHome(t, "signers/a", "by hand")
+		before := readTree(t, home)
+		_, err := Apply(homedir.Home(home), Order{Files: filesOf("signers/a", "", "config.d/a.yaml", "")}, agent)
+		if !errors.Is(err, refusal) || agent.reloads != 2 {
+			t.Errorf("got %v and %d reloads, want the refusal and 2", err, agent.reloads)
+		}
+		expectTree(t, home, before)
+	}
+}
+
+func TestHandlerThatLosesItsSignersIsNamed(t *testing.T) {
+	home := newHome(t)
+	programs := filesOf("handlers/a", script, "handlers/b", script, "handlers/c", script,
+		"signers/ops", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI"+strings.Repeat("A", 43))
+	entries := func(text string) []File {
+		return append(filesOf("config.d/a.yaml", strings.ReplaceAll(text, "HOME", home)), programs...)
+	}
+	agent := new(fakeAgent)
+	got, err := Apply(homedir.Home(home), Order{Files: entries(`handlers: [{name: a, signers: HOME/signers/ops},
+  {on: "user:x", run: HOME/handlers/b, signers: HOME/signers/ops}, {name: c, signers: HOME/signers/ops}]`)}, agent)
+	if want := []string{"user:x=" + home + "/handlers/b", "handlers/a", "handlers/c"}; err != nil ||
+		got.Mistakes != "" || got.Notes != nil || !slices.Equal(agent.titles, want) {
+		t.Fatalf("got %+v (%v) with the handlers %q, want no finding and %q", got, err, agent.titles, want)
+	}
+	expectReport(t, home, Order{IsDryRun: true, Files: entries("profile: wan\nhandlers: [{name: c, signers: HOME/signers/ops}]")},
+		Report{Changed: []string{"config.d/a.yaml"}, LostSigners: []string{"handlers/a", "handlers/b"}, Restart: []string{"profile"}})
+}
+
+func TestWithoutAnAgentApplyOnlyChecksAndCopies(t *testing.T) {
+	home, agent := newHome(t), &fakeAgent{isStopped: true}
+	got, err := Apply(homedir.Home(home), Order{Files: filesOf("signers/a", "1")}, agent)
+	if err != nil || got.HasAgent || agent.reloads > 0 {
+		t.Errorf("got %+v (%v) and %d reloads, want no agent and no reload", got, err, agent.reloads)
+	}
+	expectTree(t, filepath.Join(home, "signers"), map[string]string{"a": "-rw-r--r-- 1"})
+}

@@ -1,0 +1,180 @@
+// Package site copies a site to the home of a host. A site is a folder on the laptop with handlers, settings and files
+// of signers. The laptop calls [ReadFolder], and the host calls [Apply].
+//
+// The package keeps these files in the home:
+//
+//	applied/files.json        the hash of each file that Apply has written
+//	applied/replaced-TIME/    the replaced files that Apply had not written
+//	staging.tmp-apply/        the new and the former files during a change; a backup omits this name
+package site
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+)
+
+// These are the subfolders of a site, and of a home.
+const (
+	folderHandlers = "handlers"
+	folderSettings = "config.d"
+	folderSigners  = "signers"
+)
+
+var folders = []string{folderHandlers, folderSettings, folderSigners}
+
+// These limits let a site fit into one message of the relay.
+const (
+	maxFiles     = 1000
+	maxTotalSize = 16 << 20 // in bytes
+)
+
+// File is a file of a site.
+type File struct {
+	Name    string // FOLDER/NAME, with a slash on every system
+	Content []byte
+}
+
+// ReadFolder returns the files of a site, and a note for each entry that it skips. It follows links.
+func ReadFolder(root string) (files []File, notes []string, err error) {
+	top, err := os.ReadDir(root)
+	if err != nil {
+		return nil, nil, err
+	}
+	skip := func(name, why string) { notes = append(notes, fmt.Sprintf("%q is not copied, because %s", name, why)) }
+	size, hasFolder := 0, false
+	for _, folder := range top {
+		if !slices.Contains(folders, folder.Name()) {
+			if !settings.IsIgnoredName(folder.Name()) {
+				skip(folder.Name(), "it is none of "+folderList)
+			}
+			continue
+		}
+		hasFolder = true
+		entries, err := os.ReadDir(filepath.Join(root, folder.Name()))
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, entry := range entries {
+			name := path.Join(folder.Name(), entry.Name())
+			content, reason, err := readEntry(filepath.Join(root, name))
+			if err != nil {
+				return nil, nil, err
+			}
+			if reason != "" {
+				skip(name, reason)
+				continue
+			}
+			files = append(files, File{name, content})
+			if size += len(content); size > maxTotalSize {
+				return nil, nil, checkFiles(files)
+			}
+		}
+	}
+	if !hasFolder {
+		return nil, nil, fmt.Errorf("%q has none of %s; name the folder above them", root, folderList)
+	}
+	return files, notes, checkFiles(files)
+}
+
+const folderList = "the folders handlers, config.d and signers"
+
+// readEntry returns the content of a file, or the reason to skip the entry. It cuts a file that exceeds the limit.
+func readEntry(path string) (content []byte, reason string, err error) {
+	if settings.IsIgnoredName(filepath.Base(path)) {
+		return nil, "its name looks like a backup copy or a hidden file", nil
+	}
+	switch info, err := os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, "", fmt.Errorf("%q is a link to a missing file", path)
+	case err != nil:
+		return nil, "", err
+	case info.IsDir():
+		return nil, "agents ignore subfolders", nil
+	case !info.Mode().IsRegular():
+		return nil, "", fmt.Errorf("%q is not a regular file", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, "", err
+	}
+	defer file.Close()
+	content, err = io.ReadAll(io.LimitReader(file, maxTotalSize+1))
+	return content, "", err
+}
+
+// checkFiles returns an error for each file that a host must not store. The laptop and the host both call it.
+func checkFiles(files []File) error {
+	if len(files) > maxFiles {
+		return fmt.Errorf("the folder has %d files, and the limit is %d", len(files), maxFiles)
+	}
+	var problems []error
+	size, isTaken := 0, make(map[string]bool)
+	for _, f := range files {
+		if size += len(f.Content); size > maxTotalSize {
+			return fmt.Errorf("with %.200q, the files exceed the limit of %d MiB; "+
+				"install a large program by other means, and name it in config.d", f.Name, maxTotalSize>>20)
+		}
+		if flaw := f.findFlaw(); flaw != "" {
+			problems = append(problems, fmt.Errorf("%.200q %s", f.Name, flaw))
+		} else if isTaken[f.Name] {
+			problems = append(problems, fmt.Errorf("%q occurs twice", f.Name))
+		}
+		isTaken[f.Name] = true
+	}
+	return errors.Join(problems...)
+}
+
+// findFlaw returns the end of a sentence that refuses the file, or "".
+func (f File) findFlaw() string {
+	folder, name, _ := strings.Cut(f.Name, "/")
+	isBinary := bytes.IndexByte(f.Content, 0) >= 0
+	isScript := !isBinary && (f.chooseMode() == programMode || folder == folderHandlers && path.Ext(name) == ".sh")
+	switch lineEnd := bytes.IndexByte(f.Content, '\r'); {
+	case !slices.Contains(folders, folder) || name == "" || strings.ContainsAny(name, `/\`) ||
+		settings.IsIgnoredName(name) || term.SafeText(name) != name:
+		return "has a name that a host does not accept; rename it"
+	case isGenerated(f.Name):
+		return "has the name of settings that secgossip writes for one host; remove or rename it"
+	case isScript && len(f.Content) == 0:
+		return "is empty, and would not run; remove it, or write the program"
+	case isScript && lineEnd >= 0:
+		return fmt.Sprintf("has Windows line ends, first in line %d; save it with Unix line ends (LF)",
+			1+bytes.Count(f.Content[:lineEnd], []byte("\n")))
+	case folder == folderSigners && bytes.Contains(f.Content, []byte("PRIVATE KEY-----")):
+		return "holds a private key; replace it with the output of `secgossip pki signer`"
+	}
+	return ""
+}
+
+// isGenerated reports whether init, enroll, invite or import-serf write settings under this name.
+func isGenerated(name string) bool { return generatedPattern().MatchString(name) }
+
+var generatedPattern = pattern.New(`^config\.d/([0-9]{2,}-setup|serf)\.yaml$`)
+
+// These are the modes on a host. Users of the setting local-group must be able to read the settings.
+const (
+	programMode fs.FileMode = 0o755
+	dataMode    fs.FileMode = 0o644
+	folderMode  fs.FileMode = 0o755
+)
+
+// chooseMode returns the mode of the file on a host. It ignores the mode on the laptop, because Windows has none.
+func (f File) chooseMode() fs.FileMode {
+	isProgram := bytes.HasPrefix(f.Content, []byte("#!")) || bytes.HasPrefix(f.Content, []byte("\x7fELF"))
+	if path.Dir(f.Name) == folderHandlers && (isProgram || !settings.IsDataName(path.Base(f.Name))) {
+		return programMode
+	}
+	return dataMode
+}

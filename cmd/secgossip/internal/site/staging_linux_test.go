@@ -1,0 +1,134 @@
+package site
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+// readTree returns the mode and the content of each file below root.
+func readTree(t *testing.T, root string) map[string]string {
+	t.Helper()
+	tree := make(map[string]string)
+	must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		info, err := entry.Info()
+		content, _ := os.ReadFile(filepath.Join(root, name)) // a link may be broken
+		tree[name] = fmt.Sprintf("%v %s", info.Mode(), content)
+		return err
+	}))
+	return tree
+}
+
+func expectTree(t *testing.T, root string, want map[string]string) {
+	t.Helper()
+	if got := readTree(t, root); !maps.Equal(got, want) {
+		t.Fatalf("got the files\n%q\nwant\n%q", got, want)
+	}
+}
+
+// stageEachKind returns a home with a staged change of each kind, and the files of that home before the staging.
+func stageEachKind(t *testing.T) (staging, []change, map[string]string) {
+	s := staging{t.TempDir(), os.Rename}
+	must(t, os.Chmod(s.home, 0o755))
+	writeFiles(t, s.home, "node/key", "", "handlers/changed", script, "handlers/old", script, "signers/old", script,
+		"config.d/old.yaml", script, "config.d/changed.yaml", "",
+		fileRecord, fmt.Sprintf(`{"handlers/old":%q,"signers/old":%[1]q,"config.d/old.yaml":%[1]q}`, hashContent([]byte(script))))
+	must(t, os.Symlink("missing", filepath.Join(s.home, "handlers/link")))
+	before := readTree(t, s.home)
+	changes, _, err := planChanges(s.home, Order{Prune: true, Files: filesOf("handlers/changed", script+"#", "handlers/link", script,
+		"handlers/new", script, "config.d/changed.yaml", "#", "signers/new", "")})
+	must(t, err)
+	must(t, s.stageFiles(changes))
+	return s, changes, before
+}
+
+var errCrash = errors.New("crash")
+
+// crashAfter returns s with a rename that fails after count calls.
+func (s staging) crashAfter(count int) staging {
+	s.rename = func(from, to string) error {
+		if count--; count < 0 {
+			return errCrash
+		}
+		return os.Rename(from, to)
+	}
+	return s
+}
+
+func succeed() error { return nil }
+
+func TestProgramsArriveAfterTheirEntriesAndLeaveBeforeThem(t *testing.T) {
+	s, changes, _ := stageEachKind(t)
+	var got []string
+	s.rename = func(from, to string) error {
+		if filepath.Dir(to) == s.pathOf("") {
+			to = from
+		}
+		got = append(got, strings.TrimPrefix(to, s.home+"/"))
+		return nil
+	}
+	must(t, s.commitChanges(changes, func() error { got = append(got, "reload"); return nil }, succeed))
+	want := []string{
+		"handlers/old", "config.d/old.yaml", "config.d/changed.yaml", "signers/new", "handlers/link", "handlers/new",
+		"reload", "signers/old", "handlers/changed", fileRecord,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the order %q, want %q", got, want)
+	}
+}
+
+func TestCrashBetweenAnyTwoRenamesLeavesTheFormerFiles(t *testing.T) {
+	const renames = 9
+	crash := func(inCommit, inUndo int) {
+		s, changes, before := stageEachKind(t)
+		if err := s.crashAfter(inCommit).commitChanges(changes, succeed, func() error { return errCrash }); err != errCrash {
+			t.Fatalf("got %v, want the crash", err)
+		}
+		if err := s.crashAfter(inUndo).undoChanges(); (err == errCrash) != (inUndo < inCommit) {
+			t.Fatalf("crash after %d and %d renames: got %v", inCommit, inUndo, err)
+		}
+		_, err := Recover(homedir.Home(s.home))
+		must(t, err)
+		expectTree(t, s.home, before)
+	}
+	for count := range renames + 1 {
+		crash(count, 0)
+		crash(renames, count)
+	}
+}
+
+func TestUndoKeepsAFileThatWasEditedAfterTheCrash(t *testing.T) {
+	s, changes, want := stageEachKind(t)
+	_ = s.commitChanges(changes, succeed, func() error { return errCrash })
+	for _, name := range []string{"handlers/changed", "handlers/new", "handlers/old"} {
+		writeFiles(t, s.home, name, "edited")
+		want[name] = "-rwxr-xr-x edited"
+	}
+	must(t, s.undoChanges())
+	expectTree(t, s.home, want)
+}
+
+func TestReloadDoesNotUndoARunningApply(t *testing.T) {
+	s, changes, _ := stageEachKind(t)
+	lock, err := lockOf(s.home).Lock()
+	must(t, err)
+	defer lock.Close()
+	must(t, s.commitChanges(changes, func() error {
+		isUndone, err := Recover(homedir.Home(s.home))
+		if isUndone {
+			t.Error("Recover has undone the change, want no effect")
+		}
+		return err
+	}, succeed))
+}

@@ -1,0 +1,112 @@
+package via
+
+import (
+	"context"
+	"fmt"
+	"os/signal"
+	"syscall"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// ApplyFiles sends an order to the host, unless the host is too old or is no valid node of the laptop's cluster.
+// The texts of the report are untrusted.
+func (l Laptop) ApplyFiles(order site.Order) (site.Report, error) {
+	described, err := l.callHost(request{})
+	if err != nil {
+		return site.Report{}, err
+	}
+	if !described.CanApply {
+		return site.Report{}, problem.New(fmt.Errorf("the secgossip on %s is too old for apply", l.Destination),
+			"nothing was changed there; upgrade it with {}",
+			problem.Do("secgossip install PACKAGES --via {1}", l.Destination))
+	}
+	if err := l.checkMember(l.Membership.Node); err != nil {
+		return site.Report{}, err
+	}
+	got, err := l.callHost(request{Apply: &order})
+	if err != nil {
+		return site.Report{}, err
+	}
+	if got.Applied == nil {
+		return site.Report{}, fmt.Errorf("%s has sent no result", l.Destination)
+	}
+	return *got.Applied, nil
+}
+
+func (s *Server) applyFiles(ctx context.Context, order site.Order) (*site.Report, error) {
+	// The end of the login must not interrupt the renames.
+	_, stop := signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	own := localAgent{ctx, s.Home, connectAgent(s.Home)}
+	defer own.session.Close()
+	report, err := site.Apply(s.Home, order, own)
+	return &report, err
+}
+
+// These limits keep a step with two reloads below stepTimeout.
+const (
+	reloadTimeout   = time.Minute
+	handlersTimeout = 10 * time.Second // a repaired handler repeats its self-test after the reload
+)
+
+// localAgent is the site.Agent of this host.
+type localAgent struct {
+	ctx     context.Context
+	home    homedir.Home
+	session *session.Session
+}
+
+func (a localAgent) IsRunning() bool {
+	return a.home.LockedBy() != "" || client.CheckSocket(a.session.Addr) == nil
+}
+
+func (a localAgent) Reload() ([]string, error) {
+	got, err := rpc.CallWithTimeout(a.ctx, reloadTimeout, a.session.Reload, new(secgossipv1.ReloadRequest))
+	if err != nil {
+		return nil, fmt.Errorf("the agent's reload: %s", rpc.ErrorText(a.session.ExplainCallError(err)))
+	}
+	return got.GetRestart(), nil
+}
+
+func (a localAgent) AwaitHandlers(titles []string) error {
+	ctx, cancel := context.WithTimeout(a.ctx, handlersTimeout)
+	defer cancel()
+	for {
+		err := a.checkHandlers(titles)
+		if err == nil || !retry.Sleep(ctx, cluster.WaitPollInterval) {
+			return err
+		}
+	}
+}
+
+func (a localAgent) checkHandlers(titles []string) error {
+	got, err := rpc.CallWithTimeout(a.ctx, handlersTimeout, a.session.ListHandlers,
+		new(secgossipv1.ListHandlersRequest))
+	if err != nil {
+		return a.session.ExplainCallError(err)
+	}
+	listed := make(map[string]*secgossipv1.Handler)
+	for _, h := range got.GetHandlers() {
+		listed[h.GetName()] = h
+	}
+	for _, title := range titles[:min(len(titles), link.MaxHandlers)] {
+		switch h := listed[link.TruncateText(title, link.MaxText)]; {
+		case h == nil:
+			return fmt.Errorf("the reloaded agent does not list the handler %q; check its --config-file", title)
+		case h.GetDegraded() != "":
+			return fmt.Errorf("the handler %q cannot run: %s", title, h.GetDegraded())
+		}
+	}
+	return nil
+}

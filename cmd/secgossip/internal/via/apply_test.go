@@ -1,0 +1,46 @@
+package via
+
+import (
+	"encoding/json"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/firstkeeper"
+)
+
+// sentText collects the requests of a laptop.
+type sentText struct {
+	strings.Builder
+	io.Closer
+}
+
+func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
+	home := firstkeeper.Copy(t)
+	cluster, err := home.Cluster()
+	if err != nil {
+		t.Fatal(err)
+	}
+	member := homedir.Membership{Node: "web-2", Cluster: cluster}
+	for _, c := range []struct {
+		host      answer
+		want      string
+		getsFiles bool
+	}{
+		{answer{Membership: member}, "too old", false},
+		{answer{CanApply: true}, "no member", false},
+		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2"}}, "another cluster", false},
+		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2", Cluster: cluster, IsEnded: true}}, "evicted", false},
+		{answer{CanApply: true, Membership: member}, "no result", true},
+	} {
+		line, _ := json.Marshal(c.host)
+		sent := new(sentText)
+		host := &Host{input: sent, lines: newLineReader(strings.NewReader(strings.Repeat(string(line)+"\n", 2))), endSSH: func() {}}
+		_, err := Laptop{home, host}.ApplyFiles(site.Order{Files: []site.File{{Name: "handlers/greet"}}})
+		if got := strings.Contains(sent.String(), "greet"); err == nil || !strings.Contains(err.Error(), c.want) || got != c.getsFiles {
+			t.Errorf("got %v, and sent files: %v; want %q and %v", err, got, c.want, c.getsFiles)
+		}
+	}
+}
