@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -76,13 +78,14 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	titles, err := s.stageAndCheck(changes, &report)
+	handlers, err := s.stageAndCheck(changes, &report)
 	if report.HasAgent = agent.IsRunning(); !report.HasAgent {
 		report.Restart = nil
 	}
 	if err != nil || report.Mistakes != "" || order.IsDryRun {
 		return report, errors.Join(err, s.undoChanges())
 	}
+	delayProgramsWithoutEntry(s.home, changes, handlers)
 	reload, verify := func() error { return nil }, func() error { return nil }
 	isReloaded := false
 	if report.HasAgent {
@@ -91,7 +94,7 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 			report.Restart, err = agent.Reload()
 			return err
 		}
-		verify = func() error { return agent.AwaitHandlers(titles) }
+		verify = func() error { return agent.AwaitHandlers(lists.Convert(handlers, titleOf)) }
 	}
 	if report.Copies, err = keepCopies(s.home, changes); err == nil {
 		err = s.commitChanges(changes, reload, verify)
@@ -116,7 +119,7 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 	return report, problem.New(err, "the host has its former files; fix that, and repeat the command")
 }
 
-func (s staging) stageAndCheck(changes []change, report *Report) (titles []string, _ error) {
+func (s staging) stageAndCheck(changes []change, report *Report) ([]handler.Spec, error) {
 	if err := s.stageFiles(changes); err != nil {
 		return nil, err
 	}

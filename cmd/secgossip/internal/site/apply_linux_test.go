@@ -26,11 +26,15 @@ type fakeAgent struct {
 	reloads                int
 	titles                 []string
 	reloadErr, handlersErr error
+	onReload               func()
 }
 
 func (a *fakeAgent) IsRunning() bool { return !a.isStopped }
 
 func (a *fakeAgent) Reload() ([]string, error) {
+	if a.onReload != nil {
+		a.onReload()
+	}
 	if a.reloads++; a.reloads == 1 {
 		return nil, a.reloadErr
 	}
@@ -154,6 +158,21 @@ func TestHandlerThatLosesItsSignersIsNamed(t *testing.T) {
 	}
 	expectReport(t, home, Order{IsDryRun: true, Files: entries("profile: wan\nhandlers: [{name: c, signers: HOME/signers/ops}]")},
 		Report{Changed: []string{"config.d/a.yaml"}, LostSigners: []string{"handlers/a", "handlers/b"}, Restart: []string{"profile"}})
+	withoutKeys := append(entries("handlers: [{name: c, signers: HOME/signers/ops}]")[:1], programs[:3]...)
+	got, err = Apply(homedir.Home(home), Order{IsDryRun: true, Prune: true, Files: withoutKeys}, agent)
+	if want := `"handlers/c" refuses every client`; err != nil || !strings.Contains(strings.Join(got.Notes, "\n"), want) {
+		t.Errorf("got the notes %q (%v), want %q", got.Notes, err, want)
+	}
+}
+
+func TestNewProgramWithoutAnEntryArrivesAfterTheReload(t *testing.T) {
+	home := newHome(t)
+	program := "-rwxr-xr-x " + script
+	agent := &fakeAgent{onReload: func() { expectTree(t, home+"/handlers", map[string]string{"listed": program}) }}
+	_, err := Apply(homedir.Home(home), Order{Files: filesOf("handlers/listed", script, "handlers/plain", script,
+		"config.d/a.yaml", "handler-network: yes\nhandlers: [{name: listed}]")}, agent)
+	must(t, err)
+	expectTree(t, home+"/handlers", map[string]string{"listed": program, "plain": program})
 }
 
 func TestWithoutAnAgentApplyOnlyChecksAndCopies(t *testing.T) {

@@ -61,9 +61,9 @@ func (s staging) buildView(changes []change) (view string, _ error) {
 	return view, nil
 }
 
-// checkView checks a view like `agent --check`, and adds its findings to the report. It returns the titles of the
-// handlers that the agent must list.
-func checkView(home, view string, report *Report) (titles []string) {
+// checkView checks a view like `agent --check`, and adds its findings to the report. It returns the handlers that the
+// agent will have, with their programs in the home.
+func checkView(home, view string, report *Report) []handler.Spec {
 	outOfView := strings.NewReplacer(view, home).Replace
 	formerValues, _ := settings.NewFiles(homedir.Home(home), nil).Read() // the changes may correct a mistake
 	former, _ := formerValues.Parse()
@@ -102,15 +102,28 @@ func checkView(home, view string, report *Report) (titles []string) {
 		report.Notes = append(report.Notes, outOfView(note))
 	}
 	report.Restart = next.KeysNeedingRestart(former)
-	for _, spec := range next.Handlers {
-		spec.Program = outOfView(spec.Program)
-		title := handler.Stats{Spec: spec}.Title()
-		titles = append(titles, title)
-		if spec.Settings.Signers == "" && slices.ContainsFunc(former.Handlers, func(f handler.Spec) bool {
-			return f.Settings.Signers != "" && (f.Program == spec.Program || f.Name == title)
-		}) {
-			report.LostSigners = append(report.LostSigners, title)
+	for i, spec := range next.Handlers {
+		next.Handlers[i].Program = outOfView(spec.Program)
+	}
+	reportLostSigners(former.Handlers, next.Handlers, report)
+	return next.Handlers
+}
+
+// reportLostSigners adds the handlers that lose the setting signers, or whose file of signers is missing.
+func reportLostSigners(former, next []handler.Spec, report *Report) {
+	for _, spec := range next {
+		wasProtected := slices.ContainsFunc(former, func(f handler.Spec) bool {
+			return f.Settings.Signers != "" && (f.Program == spec.Program || titleOf(f) == titleOf(spec))
+		})
+		if spec.Settings.Signers == "" {
+			if wasProtected {
+				report.LostSigners = append(report.LostSigners, titleOf(spec))
+			}
+		} else if _, err := os.Stat(spec.Settings.Signers); err != nil {
+			report.Notes = append(report.Notes,
+				fmt.Sprintf("%q refuses every client, because its file of signers is missing", titleOf(spec)))
 		}
 	}
-	return titles
 }
+
+func titleOf(spec handler.Spec) string { return handler.Stats{Spec: spec}.Title() }

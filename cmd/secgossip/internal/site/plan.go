@@ -34,6 +34,7 @@ const (
 	// The agent does not start a new program while the files have an entry for it that needs a reload.
 	phaseNewPrograms
 	// The agent opens a program for each run, so a changed program must arrive after the reload of its entry.
+	// So must a new program without an entry, because the reload may change the defaults for handlers.
 	phaseAfterReload
 )
 
@@ -137,6 +138,16 @@ func planFile(home string, f File) (_ change, isNeeded bool, _ error) {
 	}
 	owner, _, hasOwner := disk.Owner(info)
 	return c, sum != c.Sum || info.Mode() != c.mode || hasOwner && owner != os.Geteuid(), nil
+}
+
+// delayProgramsWithoutEntry moves each new program that the reload does not need to phaseAfterReload.
+func delayProgramsWithoutEntry(home string, changes []change, handlers []handler.Spec) {
+	for n, c := range changes {
+		lacksEntry := func(h handler.Spec) bool { return h.LacksEntry && h.Program == filepath.Join(home, c.Name) }
+		if !c.HadFile && slices.ContainsFunc(handlers, lacksEntry) {
+			changes[n].phase = phaseAfterReload
+		}
+	}
 }
 
 // listFiles returns the names of all entries in the three folders of a home.

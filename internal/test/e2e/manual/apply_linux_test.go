@@ -126,15 +126,17 @@ func TestNoProgramOfApplyRunsWithoutItsEntry(t *testing.T) {
 	web1.MustRun("install", "-d", "-m", "777", "/srv/runs")
 	laptop.Write("root/site/config.d/all.yaml", "handler-writable: /srv/runs\n", 0o644)
 	h.onLaptop(0, applyToFirst)
+	h.onLaptop(0, "secgossip set state 1") // a new handler runs for a value at once
 	// Each version must run only as the user of its entry, while events arrive all the time.
 	laptop.MustRun("systemd-run", "--unit=events", "--working-directory=/root", "timeout", "300", "sh", "-c",
 		"while :; do secgossip --home laptop event --coalesce=false --node web-1 work; done")
-	for _, c := range []struct{ user, entry string }{
-		{"guest", "{on: user:work, run: /etc/secgossip/handlers/work, user: guest}"},
-		{"deploy", "{name: work, user: deploy}"},
+	for _, c := range []struct{ program, user, settings string }{
+		{"work", "guest", "handlers: [{on: user:work, run: /etc/secgossip/handlers/work, user: guest}]"},
+		{"work", "deploy", "handlers: [{name: work, user: deploy}]"},
+		{"state", "daemon", "handler-user: daemon"},
 	} {
-		laptop.Write("root/site/handlers/work", "#!/bin/sh\ntouch /srv/runs/"+c.user+"-as-$(id -un)\n", 0o644)
-		laptop.Write("root/site/config.d/work.yaml", "handlers: ["+c.entry+"]\n", 0o644)
+		laptop.Write("root/site/handlers/"+c.program, "#!/bin/sh\ntouch /srv/runs/"+c.user+"-as-$(id -un)\n", 0o644)
+		laptop.Write("root/site/config.d/"+c.program+".yaml", c.settings, 0o644)
 		h.onLaptop(0, applyToFirst)
 		web1.Await("a run as "+c.user, func() (string, bool) {
 			got, _ := web1.Run("sh", "-c", "cd /srv/runs; echo $0-*", c.user)
