@@ -2,7 +2,6 @@ package via
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -16,17 +15,18 @@ import (
 // CheckFounding returns an error unless home is new, or has begun this very founding.
 func CheckFounding(home homedir.Home, req homedir.InitRequest, destination string) error {
 	f := home.ReadFounding()
-	f.Life = cmp.Or(f.Life, req.Life) // an earlier version has not stored the lifetime
 	switch {
 	case f.Node == "" && home.IsLaptop():
 		return problem.New(fmt.Errorf("%s is %w: it has a cluster", home, homedir.ErrExists), "{}", lostKeeperHint())
 	case f.Node == "":
 		return home.CheckNew()
-	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination || f.Life != req.Life:
+	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination:
 		return problem.New(fmt.Errorf("%s is %w: it has begun another founding", home, homedir.ErrExists),
 			"finish it with {}, or name another folder by --home",
-			problem.Here("secgossip init --cluster {1} --node {2} --via {3} --life {4}",
-				f.Cluster, f.Node, f.Host, f.Life))
+			problem.Here("secgossip init --cluster {1} --node {2} --via {3}", f.Cluster, f.Node, f.Host))
+	case f.Life != req.Life && f.Life != 0: // an earlier version has not stored the lifetime
+		return problem.New(fmt.Errorf("%s is %w: its client has another lifetime", home, homedir.ErrExists),
+			"repeat the command with --life {}, or name another folder by --home", f.Life)
 	}
 	return nil
 }
