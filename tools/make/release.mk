@@ -44,7 +44,7 @@ api: ## Record the exported API and the RPC, as a part of each release
 releases: ## Agents and files of all releases work with this program
 	$(TEST) -parallel 3 $(TESTFLAGS) ./internal/test/e2e/releases -all-releases
 
-RELEASE_PARTS := releases stories seeds races secretmemory container fuzz manual installed wine platforms reproducible defences
+RELEASE_PARTS := releases stories seeds races secretmemory container fuzz manual installed upgrades wine platforms reproducible defences
 
 # With TEST_MACHINE=complete, a test that lacks a program fails. So only the named parts can be skipped.
 # Fuzzing counts inputs, because Go sometimes reports the end of a time limit as a failure.

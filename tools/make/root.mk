@@ -23,7 +23,7 @@ privileged-others: enter
 	$(CONTAINED) -landlock=false $(GO) run ./internal/test/demo -bin bin/lab/secgossip
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
-	$(TEST) -run 'FiveGuides|LaptopRuns' $(TESTFLAGS) ./internal/test/e2e/manual
+	$(TEST) -run 'FiveGuides|LaptopRuns|ApplyGives' $(TESTFLAGS) ./internal/test/e2e/manual
 	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
 
 # CONTAINED runs a command with Docker's default capabilities, a similar seccomp filter, and no cgroups or network.
@@ -49,3 +49,14 @@ manual: ## The commands of the manual work on hosts with systemd; needs root
 installed: ## Packages make a bare host a member, in a minute
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
 	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages
+
+# The packages of FORMER get a low version, because they are built without git.
+FORMER := 2c3b2baf
+
+.PHONY: upgrades
+upgrades: ## `secgossip install` upgrades the last release, also after faults; needs root
+	rm -rf bin/_former && mkdir -p bin/_former && git archive $(FORMER) | tar -xf - -C bin/_former
+	$(MAKE) --no-print-directory -C bin/_former package ARCHITECTURES=$(OWN) CLIENTS= VERSION=0.0.1
+	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
+	$(GO) test -count 1 -run Upgrade $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages \
+		-former $(CURDIR)/bin/_former/bin/packages

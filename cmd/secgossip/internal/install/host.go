@@ -1,0 +1,127 @@
+package install
+
+import (
+	"cmp"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+//go:embed host.sh
+var script string
+
+const (
+	// maxStepLines limits the output of one step.
+	maxStepLines = 10_000
+	// maxFacts limits the memory for the facts of one step.
+	maxFacts = 16
+	// shownLines is the number of the host's last lines in the error of a step.
+	shownLines = 8
+	// chunkSize is the number of bytes between two reports of progress.
+	chunkSize = 64 << 10
+)
+
+// Shell is a shell of root on a host, which reads its script from its input.
+type Shell interface {
+	io.Writer
+	ReadLine() (string, error)
+}
+
+// Host is a host that gets a package.
+type Host struct {
+	Shell Shell
+	// ShowProgress receives a few words about the current step. isWaiting is true if another process delays the step.
+	ShowProgress func(text string, isWaiting bool)
+}
+
+// facts is the state of a host. The host is not trusted, so callers escape each text. Hashes are hexadecimal SHA-256.
+type facts struct {
+	system, processor string // as uname prints them
+	manager           string // deb, rpm or empty
+	form              string // deb, rpm or tar; empty without an installation
+	isIncomplete      bool   // dpkg was interrupted
+	version           string // of the installed program
+	installedHash     string
+	localHash         string // of /usr/local/bin/secgossip, which overrides a deb or rpm
+
+	state          string // ActiveState of the service, or "manual"; empty without an agent
+	hasJob         bool   // systemd starts or stops the service
+	runningHash    string
+	runningPath    string
+	runningVersion string
+	members        map[string]string // states by name; empty if the agent does not answer
+}
+
+// describe returns the state of the host.
+func (h Host) describe() (facts, error) {
+	got, err := h.runStep("describe\n", "describe the host")
+	var program struct{ Version string }
+	var info struct{ Agent struct{ Release string } }
+	var list struct {
+		Members []struct{ Name, State, Status string }
+	}
+	// Each text is empty if the program is missing, or if the agent does not answer.
+	_ = json.Unmarshal([]byte(got["version"]), &program)
+	_ = json.Unmarshal([]byte(got["info"]), &info)
+	_ = json.Unmarshal([]byte(got["members"]), &list)
+	f := facts{
+		system: got["system"], processor: got["processor"], manager: got["manager"], form: got["form"],
+		isIncomplete: got["incomplete"] != "", version: program.Version,
+		installedHash: got["installed"], localHash: got["local"],
+		state: got["state"], hasJob: got["job"] != "", runningHash: got["running"], runningPath: got["path"],
+		runningVersion: info.Agent.Release, members: make(map[string]string),
+	}
+	for _, m := range list.Members {
+		f.members[m.Name] = cmp.Or(m.State, m.Status) // an older agent reports no state
+	}
+	return f, err
+}
+
+// sendPackage transfers a package. The host checks its hash.
+func (h Host) sendPackage(data []byte) error {
+	_, err := fmt.Fprintf(h.Shell, "receive %d %x\n", len(data), sha256.Sum256(data))
+	for sent := 0; sent < len(data) && err == nil; sent += chunkSize {
+		h.ShowProgress(fmt.Sprintf("sending %d MiB: %d %%", len(data)>>20, int64(sent)*100/int64(len(data))), false)
+		_, err = h.Shell.Write(data[sent:min(sent+chunkSize, len(data))])
+	}
+	_, err = h.readStep("receive the package") // also explains a failed write
+	return err
+}
+
+// runStep sends a text to the shell, and returns the facts of the answer. action completes "cannot" in an error.
+func (h Host) runStep(text, action string) (map[string]string, error) {
+	_, _ = io.WriteString(h.Shell, text) // the answer explains a failed write
+	return h.readStep(action)
+}
+
+func (h Host) readStep(action string) (map[string]string, error) {
+	got, messages := make(map[string]string), []string(nil)
+	for range maxStepLines {
+		line, err := h.Shell.ReadLine()
+		if err != nil {
+			return nil, fmt.Errorf("cannot %s: %w", action, err)
+		}
+		fact, isFact := strings.CutPrefix(line, "fact ")
+		switch key, value, _ := strings.Cut(fact, " "); {
+		case !isFact:
+			messages = append(messages[max(0, len(messages)+1-shownLines):], fmt.Sprintf("%.500s", line))
+		case key == "done":
+			return got, nil
+		case key == "failed":
+			return nil, problem.New(errors.New(strings.Join(slices.Insert(messages, 0, "cannot "+action+":"), "\n")),
+				"fix that, and repeat the command")
+		case key == "busy":
+			h.ShowProgress("waiting for the package manager, which another process uses", true)
+		case len(got) < maxFacts:
+			got[key] = value
+		}
+	}
+	return nil, fmt.Errorf("cannot %s: the host has printed more than %d lines", action, maxStepLines)
+}

@@ -1,0 +1,174 @@
+// Package install installs or upgrades secgossip on a host, with a package from the laptop.
+//
+// The host runs the constant script host.sh as root. The script reports facts and takes steps, and the laptop decides.
+// The only variable input of the script is the package with its size and hash.
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+const (
+	// stopTimeout limits the wait for the former agent. systemd gives its handlers 90 s.
+	stopTimeout = 2 * time.Minute
+	// startTimeout limits the wait for the new agent and its members, in addition to --timeout.
+	startTimeout = 30 * time.Second
+	// pollInterval is the time between two descriptions of a host whose agent restarts.
+	pollInterval = 500 * time.Millisecond
+)
+
+// Outcome is the kind of change on a host.
+type Outcome string
+
+// The outcomes.
+const (
+	Installed  Outcome = "installed"
+	Upgraded   Outcome = "upgraded"
+	Downgraded Outcome = "downgraded"
+	Unchanged  Outcome = "unchanged"
+)
+
+// Result describes a host that has the program of the package.
+type Result struct {
+	Outcome Outcome
+	Form    string // deb, rpm or tar
+	Version string
+	From    string // the former version, as the untrusted host reports it
+	IsAlone bool   // the agent runs, and meets none of its members
+}
+
+// Install gives the host the program of its package. If an agent ran, Install waits until that program runs and meets
+// the former members. timeout extends that wait. Install continues after a failure.
+func (h Host) Install(ctx context.Context, packages Packages, timeout time.Duration) (Result, error) {
+	if _, err := h.runStep(script, "run the script"); err != nil {
+		return Result{}, err
+	}
+	before, err := h.describe()
+	if err != nil {
+		return Result{}, err
+	}
+	file, err := packages.choose(before)
+	if err != nil {
+		return Result{}, err
+	}
+	p, err := file.read()
+	if err != nil {
+		return Result{}, err
+	}
+	result := Result{Outcome: Upgraded, Form: p.form, Version: p.version}
+	result.From = fmt.Sprintf("%.64s", cmp.Or(before.runningVersion, before.version, "an unknown version"))
+	isInstalled := p.hasProgram(before.installedHash) && !before.isIncomplete && before.form != ""
+	switch {
+	case p.form != "tar" && before.localHash != "" && before.localHash != before.installedHash &&
+		!p.hasProgram(before.localHash):
+		return Result{}, problem.New(
+			errors.New("/usr/local/bin/secgossip is another program, and would run instead of the package's program"),
+			"nothing was changed there; remove that file, and repeat the command")
+	case isInstalled && (before.state == "" || p.hasProgram(before.runningHash) && !before.hasJob):
+		return Result{Outcome: Unchanged, Form: p.form, Version: p.version, IsAlone: before.isAlone()}, nil
+	case before.installedHash == "" && before.state == "":
+		result.Outcome, result.From = Installed, ""
+	case compareVersions(before.version, p.version) > 0 && !packages.isNamed:
+		return Result{}, problem.New(
+			fmt.Errorf("the host has version %.64q, which is newer than %s", before.version, p.version),
+			"nothing was changed there; to downgrade, name the file {} instead of its folder", p.path)
+	case compareVersions(result.From, p.version) > 0:
+		result.Outcome = Downgraded
+	}
+	if isInstalled {
+		_, err = h.runStep("restart\n", "restart the agent")
+	} else {
+		err = h.installPackage(p)
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	after, err := h.awaitAgent(ctx, p, before, startTimeout+timeout)
+	result.IsAlone = after.isAlone()
+	return result, err
+}
+
+// installPackage transfers and installs a package. The host then begins to restart a running service.
+func (h Host) installPackage(p contents) error {
+	if err := h.sendPackage(p.data); err != nil {
+		return err
+	}
+	h.ShowProgress("installing", false)
+	_, err := h.runStep(p.form+"\n", "install the package")
+	return err
+}
+
+// awaitAgent waits until checkHost accepts the host, and returns the last facts.
+func (h Host) awaitAgent(ctx context.Context, p contents, before facts, limit time.Duration) (facts, error) {
+	stopDeadline, deadline := time.Now().Add(stopTimeout), time.Now().Add(limit)
+	for {
+		after, err := h.describe()
+		if err != nil {
+			return after, err
+		}
+		if after.state == "deactivating" && time.Now().Before(stopDeadline) {
+			deadline = time.Now().Add(limit)
+		}
+		isFinal, err := checkHost(p, before, after)
+		if isFinal || time.Now().After(deadline) || !retry.Sleep(ctx, pollInterval) {
+			return after, err
+		}
+		h.ShowProgress("waiting for the agent and its members", false)
+	}
+}
+
+// checkHost returns an error unless the host has the program of p. If an agent ran before, that program must also run
+// and meet the former members. isFinal is false if waiting may help.
+func checkHost(p contents, before, after facts) (isFinal bool, err error) {
+	switch missing := listMissingMembers(before, after); {
+	case !p.hasProgram(after.installedHash) || after.version == "":
+		return true, problem.New(errors.New("the package's program is missing or does not run after the installation"),
+			"check the processor of the host, and the package")
+	case before.state == "":
+		return true, nil
+	case after.runningHash != "" && !p.hasProgram(after.runningHash):
+		return !after.hasJob, problem.New(
+			fmt.Errorf("version %s is installed, but an older agent keeps running from %.200q",
+				p.version, after.runningPath),
+			"restart that agent with the installed program, and repeat the command. "+
+				"For the service, check {}, and run {}",
+			problem.OnOther("systemctl cat secgossip"), problem.OnOther("systemctl restart secgossip"))
+	case after.runningHash == "" || after.hasJob || len(after.members) == 0:
+		return false, problem.New(fmt.Errorf("version %s is installed, but its agent does not answer", p.version),
+			"{} on that host shows the cause. To go back, install the file of the former package",
+			problem.OnOther("journalctl -u secgossip"))
+	case len(missing) > 0:
+		return false, problem.New(
+			fmt.Errorf("%w: version %s runs, but does not meet %.64q", session.ErrNotReached, p.version,
+				missing[:min(len(missing), 10)]),
+			"run {} on that host before you upgrade further hosts", problem.OnOther("secgossip doctor"))
+	}
+	return true, nil
+}
+
+// listMissingMembers returns the members that were alive before, and that neither are alive nor have left since.
+func listMissingMembers(before, after facts) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(before.members)), func(name string) bool {
+		return before.members[name] != "alive" || !isAbsent(cmp.Or(after.members[name], "unseen"))
+	})
+}
+
+// isAbsent reports whether a member in this state should be alive, but is not.
+func isAbsent(state string) bool { return state == "unseen" || state == "failed" }
+
+// isAlone reports whether the agent has absent members, and is the only live member.
+func (f facts) isAlone() bool {
+	states := slices.Collect(maps.Values(f.members))
+	return slices.ContainsFunc(states, isAbsent) &&
+		len(slices.DeleteFunc(states, func(state string) bool { return state != "alive" })) == 1
+}

@@ -1,0 +1,40 @@
+package via
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+)
+
+// shellCommand starts a shell as root, which reads its script from standard input.
+const shellCommand = `sh -c 'set -- sh -c "echo ` + greeting + `; exec sh -s"; ` + runAsRoot + `exit $s'`
+
+// Shell is an ssh session with a shell of root, for a host that may lack secgossip.
+type Shell struct{ host *Host }
+
+// OpenShell is like Connect, but starts a shell. The caller writes the script first.
+func OpenShell(ctx context.Context, destination string, prompter *prompt.Prompter) (Shell, error) {
+	host, err := logIn(ctx, destination, shellCommand, prompter)
+	return Shell{host}, err
+}
+
+// Write writes to the standard input of the shell. It ends the session if the host stops reading.
+func (s Shell) Write(data []byte) (int, error) {
+	defer time.AfterFunc(stepTimeout, s.host.endSSH).Stop()
+	return s.host.input.Write(data)
+}
+
+// ReadLine returns the next line of the shell's standard output. It ends the session if the host stays silent.
+func (s Shell) ReadLine() (string, error) {
+	defer time.AfterFunc(stepTimeout, s.host.endSSH).Stop()
+	if !s.host.lines.Scan() {
+		return "", s.host.newEarlyEndError(cmp.Or(s.host.lines.Err(), io.EOF))
+	}
+	return s.host.lines.Text(), nil
+}
+
+// Close ends the session, and waits for ssh.
+func (s Shell) Close() { s.host.Close() }

@@ -1,0 +1,29 @@
+package packaging
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestLaptopTakesBareHostsToARunningHandler(t *testing.T) {
+	f := newFleet(t)
+	const install = "secgossip install packages --via "
+	f.run(1, "secgossip invite web-1 --via "+debLogin, "is not installed", "secgossip .*install PACKAGES")
+	f.run(1, install+tarLogin+","+debLogin, "password of dana", "on a terminal", "not tried: "+debLogin)
+	f.run(1, onTerminal("wrong", install+tarLogin), "refuses the password of dana")
+
+	out := f.run(0, onTerminal(password, install+allLogins), `sending \d+ MiB: \d+ %`,
+		debLogin+`: installed \S+ \(deb\)`, rpmLogin+`: installed \S+ \(rpm\)`, tarLogin+`: installed \S+ \(tar\)`)
+	if got := strings.Count(out, "[sudo] password for dana on 10.9.0.3: "); got != 1 {
+		t.Errorf("got %d prompts, want 1", got)
+	}
+	f.tar.MustRun("id", "secgossip")
+	f.rpm.Write("etc/sudoers", "Defaults !fqdn\ndeploy ALL=NOPASSWD: /usr/bin/secgossip pki relay\n", 0o440)
+	f.createCluster()
+	f.laptop.Write("root/site/handlers/greet", "#!/bin/sh\necho \"hello $(cat)\"\n", 0o755)
+	f.run(0, onTerminal(password, "secgossip apply site --via "+allLogins))
+	f.run(0, "secgossip event --wait=done greet world", `web-1 +done`, `web-2 +done`, `web-3 +done`)
+
+	f.run(0, onTerminal(password, install+debLogin+","+tarLogin), debLogin+": unchanged", tarLogin+": unchanged")
+	f.run(1, install+debLogin+","+rpmLogin+" --json", `"result": "unchanged"`, `"missing": \[\s*"`+rpmLogin)
+}

@@ -1,0 +1,157 @@
+package packaging
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/machine"
+)
+
+var formerFolder = flag.String("former", "", "`FOLDER` with the packages of the last release")
+
+// newFormerFleet returns a cluster of the last release. The laptop has its packages in the folder `former`.
+func newFormerFleet(t *testing.T) fleet {
+	if *formerFolder == "" {
+		t.Skip("needs the packages of the last release: make upgrades runs it")
+	}
+	f := newFleet(t)
+	f.copyPackages(*formerFolder, "former")
+	f.run(0, onTerminal(password, "secgossip install former --via "+allLogins))
+	f.createCluster()
+	f.tar.Write("etc/sudoers", "Defaults !fqdn\ndana ALL=(ALL) NOPASSWD: ALL\n", 0o440)
+	return f
+}
+
+func TestUpgradeLosesNoEvent(t *testing.T) {
+	f := newFormerFleet(t)
+	hosts := []*machine.Machine{f.deb, f.rpm, f.tar}
+	for _, m := range hosts {
+		m.Write("etc/secgossip/config.d/count.yaml", "handler-writable: [/srv/count]\n"+
+			"event-handler: ['user:count=echo $(cat) >> /srv/count/seen']\n", 0o644)
+		m.MustRun("sh", "-ec", "install -d -o nobody /srv/count; systemctl reload secgossip")
+	}
+	f.run(0, `{ i=0; until test -e stop || test $((i += 1)) = 2000; do
+			secgossip event --coalesce=false count $i >/dev/null 2>&1 && echo $i; done > fired & } &&
+		secgossip install packages --via `+allLogins+`; code=$?; touch stop; wait; (exit $code)`,
+		`upgraded from \S+ to \S+ \(deb\)`, `upgraded from \S+ to \S+ \(rpm\)`, `upgraded from \S+ to \S+ \(tar\)`)
+	fired := strings.Fields(f.laptop.MustRun("cat", "/root/fired"))
+	if t.Logf("%d events were fired", len(fired)); len(fired) == 0 {
+		t.Fatal("got no event, want some")
+	}
+	for _, m := range hosts {
+		m.Await("one run for each event", func() (string, bool) {
+			seen, runs := m.MustRun("cat", "/srv/count/seen"), make(map[string]int)
+			for _, event := range strings.Fields(seen) {
+				runs[event]++
+			}
+			for _, event := range fired {
+				if runs[event] != 1 {
+					return fmt.Sprintf("%d runs of event %s", runs[event], event), false
+				}
+			}
+			return "", true
+		})
+	}
+	f.run(0, "secgossip install packages --via "+allLogins, `(?s)unchanged.*unchanged.*unchanged`)
+	f.run(1, "secgossip install former --via "+allLogins, "which is newer", "name the file")
+	f.run(1, "secgossip install former/*.deb --via "+rpmLogin, "as rpm, and that package is missing")
+	f.run(0, "secgossip install former/*.rpm --via "+rpmLogin, "downgraded from")
+
+	// The laptop of the last release works with an upgraded host.
+	f.run(0, "mkdir old; tar -xzf former/*.tar.gz -C old --strip-components=1; old/bin/secgossip invite web-1 --via "+
+		debLogin, "web-1: joined, 3 members")
+}
+
+// interceptOnce makes the host run a script before one later call of a program. skip is the number of earlier calls.
+func interceptOnce(m *machine.Machine, program string, skip int, script string) {
+	m.Write("usr/local/sbin/"+program, fmt.Sprintf(`#!/bin/sh
+echo >> "$0.calls"; PATH=${PATH#*:}
+if [ $(wc -l < "$0.calls") -gt %d ]; then rm "$0" "$0.calls"; %s; fi
+exec %s "$@"
+`, skip, script, program), 0o755)
+}
+
+// endSession kills the process of sshd that serves this session.
+const endSession = `p=$$; until grep -q ^sshd /proc/$p/comm; do p=$(cut -d ' ' -f 4 /proc/$p/stat); done; kill -9 $p`
+
+func TestUpgradeContinuesAfterFaults(t *testing.T) {
+	f := newFormerFleet(t)
+	for _, host := range []struct {
+		*machine.Machine
+		login, suffix, folder, installer string
+		queries                          int // calls of the installer before the installation
+	}{
+		{f.deb, debLogin, "deb", "/usr/bin", "dpkg", 0},
+		{f.rpm, rpmLogin, "rpm", "/usr/bin", "rpm", 2},
+		{f.tar, tarLogin, "tar.gz", "/usr/local", "mv", 0},
+	} {
+		upgrade := "secgossip install packages --via " + host.login
+		downgrade := "secgossip install former/*." + host.suffix + " --via " + host.login
+		checkNothingIsLeft := func() {
+			host.Await("the end of the script", func() (string, bool) {
+				left := host.MustRun("find", "/var/tmp", "/usr/local", "-maxdepth", "1", "-name", "*secgossip-install*")
+				return left, left == ""
+			})
+		}
+		for _, step := range []struct {
+			program string
+			skip    int
+			action  string
+		}{{"uname", 0, "describe"}, {"head", 0, "receive"}, {host.installer, host.queries, "install"}, {"uname", 2, "describe"}} {
+			interceptOnce(host.Machine, step.program, step.skip, endSession)
+			f.run(1, upgrade, "cannot "+step.action, "has ended early", "repeat the command")
+			checkNothingIsLeft()
+			f.run(0, upgrade, "upgraded|unchanged")
+			f.run(0, downgrade, "downgraded")
+		}
+
+		interceptOnce(host.Machine, "head", 0, "printf x")
+		f.run(1, upgrade, "the hash of the received file differs")
+		host.MustRun("mount", "-t", "tmpfs", "-o", "size=1m", "none", "/var/tmp")
+		f.run(1, upgrade, "cannot receive", "No space left")
+		host.MustRun("umount", "/var/tmp")
+		checkNothingIsLeft()
+
+		// The folder of the program has room for the former program, but not for a second program.
+		host.MustRun("sh", "-ec", `mkdir /run/small; mount -t tmpfs -o mode=755,size=$(($(du -sml $0 | cut -f 1) + 8))m none /run/small
+			cp -a $0/. /run/small; mount --bind /run/small $0`, host.folder)
+		f.run(1, upgrade, "cannot install", "No space left|needs .* space|Wrote only")
+		checkNothingIsLeft()
+		host.MustRun("secgossip", "members")
+		host.MustRun("mount", "-o", "remount,size=1g", "/run/small")
+		f.run(0, upgrade, "upgraded")
+	}
+}
+
+func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
+	f := newFormerFleet(t)
+	const upgrade = "secgossip install packages --via "
+
+	f.deb.MustRun("cp", "/usr/bin/secgossip", "/usr/local/bin")
+	f.run(1, upgrade+allLogins, "/usr/local/bin/secgossip is another program", "not tried")
+	f.deb.MustRun("rm", "/usr/local/bin/secgossip")
+
+	// Another dpkg holds the lock until the second attempt of the script.
+	f.deb.MustRun("systemd-run", "--unit=busy", "sh", "-c", "mkfifo /run/hold; until dpkg --set-selections <> /run/hold; do :; done")
+	f.deb.Await("the lock", func() (string, bool) {
+		out, _ := f.deb.Run("dpkg", "--configure", "-a")
+		return out, strings.Contains(out, "locked")
+	})
+	interceptOnce(f.deb, "dpkg", 1, "systemctl stop busy")
+	f.deb.Write("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
+	f.run(1, upgrade+debLogin, "waiting for the package manager", "an older agent keeps running")
+	f.run(1, upgrade+debLogin, "an older agent keeps running")
+	f.deb.MustRun("rm", "/usr/sbin/policy-rc.d")
+	f.run(0, upgrade+debLogin, "upgraded from")
+
+	f.rpm.Write("etc/secgossip/config.d/wrong.yaml", "no-such-setting: 1\n", 0o644)
+	f.run(1, upgrade+rpmLogin+" --timeout 1ms", "does not answer", "journalctl")
+	f.rpm.MustRun("rm", "/etc/secgossip/config.d/wrong.yaml")
+	f.run(0, upgrade+rpmLogin, "upgraded|unchanged")
+
+	f.tar.Write("etc/systemd/system/secgossip.service.d/alone.conf", "[Service]\nPrivateNetwork=yes\n", 0o644)
+	f.run(5, upgrade+tarLogin+" --timeout 1ms", `does not meet .*web-1`)
+	f.run(0, upgrade+tarLogin, "unchanged", "meets no member")
+}
