@@ -29,7 +29,7 @@ func (l Laptop) ApplyFiles(order site.Order) (site.Report, error) {
 	if !described.CanApply {
 		return site.Report{}, problem.New(fmt.Errorf("the secgossip on %s is too old for apply", l.Destination),
 			"nothing was changed there; upgrade it with {}",
-			problem.Do("secgossip install PACKAGES --via {1}", l.Destination))
+			problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
 	}
 	if err := l.checkMember(l.Membership.Node); err != nil {
 		return site.Report{}, err
