@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/identity/succession"
 )
 
 // A root key is replaced in two steps, each with a certificate that any host may forward (NewWithOld and
@@ -23,8 +24,7 @@ import (
 // A host that knows any root of the cluster can follow these certificates to the current root. A root key can
 // sign a successor only after it has replaced its own predecessor.
 
-// maxRoots is the maximum number of root keys in the history of a cluster. A root key normally lasts for years.
-const maxRoots = 8
+const maxRoots = succession.MaxRoots
 
 // maxRootChainLength is the maximum number of certificates from the first root to the last. Each
 // replacement adds three.

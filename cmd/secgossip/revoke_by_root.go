@@ -148,17 +148,3 @@ func (r *rootRevocation) orderAgents(all []homedir.Agent) []homedir.Agent {
 func (r *rootRevocation) isTarget(node string) bool {
 	return node == r.req.GetName() && r.req.GetVerb() != "unban"
 }
-
-// avoidAgent makes this command call the other agents of the client, if node is one of several agents.
-func (e *env) avoidAgent(home homedir.Home, node string) {
-	list, err := e.readAgentList(home)
-	if err != nil || e.rpcAddr != "" {
-		return // the call reports the error
-	}
-	others := slices.DeleteFunc(slices.Clone(list.agents), func(a homedir.Agent) bool { return a.Node == node })
-	if len(others) > 0 && len(others) < len(list.agents) {
-		e.warn("{} is an agent of this client. After its eviction, run {}",
-			node, problem.Here("secgossip agents remove {1}", node))
-		e.rpcAddr = joinAgents(others, ",")
-	}
-}

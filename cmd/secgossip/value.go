@@ -60,7 +60,7 @@ func (v *valueView) describe() string {
 
 // setCommand returns the command that sets the value again.
 func (v *valueView) setCommand(flags ...string) string {
-	return term.CommandWithText(v.Value, slices.Concat([]string{"set"}, flags, []string{term.SafeText(v.Name)})...)
+	return term.CommandWithText(v.Value, slices.Concat([]string{"set"}, flags, []string{quoteName(v.Name)})...)
 }
 
 // summary returns the line that set and unset print.

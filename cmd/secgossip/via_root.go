@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/rootplan"
@@ -36,40 +40,43 @@ func (e *env) showPlan(host *via.Host, lines []rootplan.Line) {
 	}))
 }
 
-// recoverVia signs a trust list, and delivers it through the member that --via names.
-func (c *theftCommand) recoverVia(ctx context.Context, theft homedir.Theft) error {
-	return c.e.withLaptop(ctx, c.via, func(ctx context.Context, laptop via.Laptop) error {
-		return laptop.UseRecords(string(theft.Name), func(records via.Records) error {
-			c.home, c.laptop, c.values = laptop.Home, &laptop, records.Values
-			plan, err := records.PlanRecovery(theft, time.Now())
-			if err != nil {
-				return explainPlanError(err)
-			}
-			if c.e.showPlan(laptop.Host, plan.Describe(time.Now())); !plan.HasKeeper {
-				fmt.Fprintf(c.e.stderr, "No keeper stays, so the root key will make %s a keeper.\n", plan.Node)
-			}
-			if err = c.executePlan(ctx, theft, plan); c.e.change != "" {
-				c.e.avoidAgent(c.home, string(theft.Name))
-			}
-			return err
-		})
-	})
+// connectTo is like connect, for one given agent.
+func (e *env) connectTo(agent homedir.Agent) (*session.Session, error) {
+	own := *e
+	own.rpcAddr = agent.String()
+	return own.connect()
 }
 
-// startNewKeeper opens the RPC port of the member that has become the only keeper.
-func (c *theftCommand) startNewKeeper(ctx context.Context, plan *homedir.Recovery) error {
-	node := plan.Node
-	setup := via.Setup{Node: node, IsKeeper: true, PublicIP: c.laptop.PublicIP()}
-	result, err := c.laptop.StartNode(ctx, setup)
+func (e *env) listOwnAgents(home homedir.Home) ([]homedir.Agent, error) {
+	list, err := e.readAgentList(home)
 	if err != nil {
-		return problem.New(err, "the trust list holds. Fix this, and run {}",
-			problem.Here("secgossip invite {1} --role keeper --via {2}", node, c.via))
+		return nil, err
 	}
-	if result.StartCommand != "" {
-		c.e.warn("{}", describeManualStart(node, result))
+	return list.agents, nil
+}
+
+// updateAgents adds the keeper that has confirmed a trust list to the laptop's agents, and names the ended agents.
+func (c *theftCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, remote *trustlist.Remote) error {
+	e := c.e
+	if remote.Start.StartCommand != "" {
+		e.warn("{}", describeManualStart(plan.Node, remote.Start))
 	}
-	result.HasJoined = result.HasJoined || len(plan.Stay) == 1 // no member is left to meet
-	return c.e.checkHost(ctx, *c.laptop, setup, result)
+	for _, warning := range remote.Start.Warnings {
+		e.warn("{}: {}", plan.Node, term.SafeText(warning))
+	}
+	agents, err := e.listOwnAgents(home)
+	if err != nil || !home.HasClientAlone() {
+		return nil // the confirmation has reported a broken client
+	}
+	for _, name := range plan.ListEndedAgents(agents) {
+		e.warn("{} is an agent of this client, and has ended. Run {}",
+			name, problem.Here("secgossip agents remove {1}", name))
+	}
+	keeper := cmp.Or(remote.Keeper, remote.Start.Agent)
+	if keeper.Addr == "" || slices.Contains(lists.Convert(agents, homedir.Agent.String), keeper.String()) {
+		return nil
+	}
+	return e.storeKeeper(home, keeper)
 }
 
 // renewVia certifies the client of a laptop again, and checks that an agent accepts it.
@@ -92,8 +99,8 @@ func (e *env) renewVia(
 	}
 	e.recordChange("client %s was certified again", former.Subject)
 	if hasNewKey {
-		e.warn("this does not end the former key. After a theft, end all clients and one keeper with {}",
-			problem.Here("secgossip evict NAME --since TIME --new-key --via HOST"))
+		e.warn("this does not end the former key. After a theft, run {}",
+			problem.Here("secgossip evict client {1} --since TIME --via HOST", former.Subject))
 	}
 	e.isForCluster = true
 	return e.callAgent(ctx, func(ctx context.Context, s *session.Session) error {

@@ -15,9 +15,13 @@ type CertifiedIssuer struct {
 	Chain [][]byte // one certificate for each year, in DER
 }
 
-// CertifyIssuer signs the certificates of a keeper's public issuing key.
+// CertifyIssuer signs the certificates of a keeper's public issuing key, and adds the issuer to the root's Trust.
 func CertifyIssuer(root *pki.Authority, name pki.Name, key ed25519.PublicKey, now time.Time) ([][]byte, error) {
 	years, err := authority.Issue(root, authority.IssuingKey{Name: name, Key: key}, now)
+	if err != nil {
+		return nil, err
+	}
+	_, err = root.Trust().AddIssuer(years.Chain[0], now)
 	return years.Chain, err
 }
 

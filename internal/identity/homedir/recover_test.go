@@ -259,7 +259,7 @@ func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 }
 
 // After an interruption at the very end, the operator repeats the same command with the passphrase of the old
-// root key.
+// root key. That resumes the rotation only while a member lags.
 func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
@@ -267,8 +267,10 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	const third = "yet another horse battery staple"
+	order := ReplaceRootOptions{IsRepeat: true, HasLaggingMember: true}
 	rotate := func(old, next string) ([16]byte, error) {
-		err := runSuccession(h, ReplaceRootOptions{Root: ask(old), NewRoot: ask(next), IsRepeat: true}, skipNotification)
+		order.Root, order.NewRoot = ask(old), ask(next)
+		err := runSuccession(h, order, skipNotification)
 		newest, _ := homesTrust(t, h).NewestRoot()
 		return newest, err
 	}
@@ -281,6 +283,10 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	}
 	if _, err := rotate(newPassphrase, passphrase); !errors.Is(err, keyring.ErrWrongKey) {
 		t.Errorf("two wrong passphrases: got %v, want %v", err, keyring.ErrWrongKey)
+	}
+	order.HasLaggingMember = false
+	if _, err := rotate(newPassphrase, third); !errors.Is(err, keyring.ErrWrongKey) {
+		t.Errorf("all members are done: got %v, want %v", err, keyring.ErrWrongKey)
 	}
 }
 

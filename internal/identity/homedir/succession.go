@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
@@ -27,6 +28,9 @@ import (
 type Succession struct {
 	Trust *pki.Trust
 
+	// IsEarlier is true if an earlier command has already put the new key in place of the old key.
+	IsEarlier bool
+
 	home Home
 	root *pki.Authority // the new root authority
 }
@@ -39,6 +43,9 @@ type ReplaceRootOptions struct {
 
 	WorkFactor int  // scrypt work factor for the new passphrase; 0 for the default
 	IsRepeat   bool // start a new replacement even if one is complete or was begun elsewhere
+
+	// HasLaggingMember is true if a member has not confirmed the last replacement. Only then may IsRepeat resume it.
+	HasLaggingMember bool
 }
 
 // CheckSuccession returns an error if ReplaceRoot cannot start. It changes nothing and asks for no passphrase.
@@ -47,13 +54,44 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 	switch {
 	case !h.HasRoot():
 		return h.missingRootError("name a backup that has it by --root-file")
+	case !h.HasNextRoot() && h.hasReplacedRoot(trust):
+		return problem.New(fmt.Errorf("the root key in %s was replaced by another%.0w", h, pki.ErrRootReplaced),
+			"nothing was changed; use the home or the backup that has the new root key")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
 		return problem.New(fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
 			h, ErrOtherSuccession),
 			"continue on the host where the replacement began; if its key is lost, start over with --again")
+	case h.HasNextRoot(), h.IsRootReplacementComplete(trust) && (!order.IsRepeat || order.HasLaggingMember):
+		return nil // the call may resume a replacement
 	}
-	return nil
+	return checkRootLimit(trust)
 }
+
+// hasReplacedRoot reports whether trust no longer has the root key of this home.
+func (h Home) hasReplacedRoot(trust *pki.Trust) bool {
+	cert, err := os.ReadFile(h.filePath(fileRootCert))
+	return err == nil && !trust.HasRoot(cert)
+}
+
+// checkRootLimit returns an error if the cluster cannot have a further root key.
+func checkRootLimit(trust *pki.Trust) error {
+	certs, err := pki.ParseCertificates(trust.Bundle())
+	if err != nil {
+		return err
+	}
+	keys := make(map[string]bool)
+	for _, cert := range certs {
+		keys[string(cert.SubjectKeyId)] = true
+	}
+	if len(keys) < succession.MaxRoots || trust.IsRootChanging() {
+		return nil
+	}
+	return problem.New(fmt.Errorf("this cluster has had %d root keys, and cannot have another", len(keys)),
+		"nothing was signed; {}", NewClusterHint)
+}
+
+// NewClusterHint names the procedure for a cluster whose owner cannot get a new root key.
+const NewClusterHint = `create a new cluster: see "Replace a lost root key" in the manual, guides/root.md`
 
 // ErrOtherSuccession is returned if a root key replacement was started on another host.
 var ErrOtherSuccession = errors.New("begun elsewhere")
@@ -85,8 +123,7 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 	}
 	s := &Succession{Trust: order.Trust, home: h}
 	if h.IsRootReplacementComplete(s.Trust) && !order.IsRepeat {
-		var err error // the new root key may still have to sign some issuers
-		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
+		err := s.openEarlierRoot(order)
 		if errors.Is(err, keyring.ErrWrongKey) {
 			err = problem.New(fmt.Errorf("the root was replaced before; the current root key: %w", err),
 				"to replace that one too, add --again; to resume the last rotation, give the new passphrase of that")
@@ -108,13 +145,12 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 	}
 	old, err := h.issuingAuthority(s.Trust, Unlock{}, true, order.Root)
 	if errors.Is(err, keyring.ErrWrongKey) && h.IsRootReplacementComplete(s.Trust) {
-		// The same command may have been interrupted after the new key had replaced the old key. Try
-		// the new passphrase.
-		var resumed error
-		if s.root, resumed = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot); resumed == nil {
-			key.Destroy()
+		// The same command may have been interrupted after the new key had replaced the old key.
+		if order.HasLaggingMember && s.openEarlierRoot(order) == nil {
 			return s, nil
 		}
+		err = problem.New(fmt.Errorf("no new root key was made: %w", err),
+			"give the passphrase of the current root key, which was the new passphrase of the last rotation")
 	}
 	if err != nil {
 		key.Destroy()
@@ -131,6 +167,19 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 		return nil, err
 	}
 	return s, nil
+}
+
+// openEarlierRoot opens the root key of a complete replacement, which may still have to sign some issuers.
+func (s *Succession) openEarlierRoot(order ReplaceRootOptions) (err error) {
+	s.root, err = s.home.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
+	s.IsEarlier = true
+	return err
+}
+
+// IsOvertaken reports whether the old root key has signed another successor, which the members prefer.
+func (s *Succession) IsOvertaken() bool {
+	newest, _ := s.Trust.NewestRoot()
+	return newest != s.root.KeyID()
 }
 
 // signSuccessor signs the new root key with the old root key, and saves the certificates.
@@ -220,8 +269,18 @@ func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (coun
 	return count, nil
 }
 
-// RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary.
-func (s *Succession) RepeatTrustList() ([]byte, error) { return s.root.RepeatTrustList() }
+// RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary. Unless
+// stolen is nil, it repeats only the list of stolen.
+func (s *Succession) RepeatTrustList(stolen *StolenRoot) ([]byte, error) {
+	if stolen == nil {
+		return s.root.RepeatTrustList()
+	}
+	root, err := s.withOwnLists(stolen)
+	if err != nil {
+		return nil, err
+	}
+	return root.RepeatTrustList()
+}
 
 // Finish retires the old root key. It first calls notify to send the certificates to an agent, and then
 // replaces the old key in the home with the new key.

@@ -209,6 +209,25 @@ var evictionRemovals = []removal{
 		new:     "",
 	},
 	{
+		id: "K30", effect: "a keeper that the thief has made keeps its issuing key",
+		file: "secgossip/internal/recovery/keys.go", test: "TestNoSignatureOfAStolenRootKeyIsTrusted",
+		testDir: "secgossip",
+		old:     "if p.IsRootStolen {",
+		new:     "if false {",
+	},
+	{
+		id: "K30", effect: "the new root key repeats the thief's list",
+		file: "internal/identity/homedir/stolen_root.go", test: "TestNewRootKeyRepeatsNoListOfTheThief",
+		old: "if !stolen.isOwnList(trust, list) {",
+		new: "if false {",
+	},
+	{
+		id: "K31", effect: "a host's text becomes a command",
+		file: "cmd/secgossip/theft_steps.go", test: "TestNamesFromAHostStayOneArgument",
+		old: "return shell.Quote(term.SafeText(name))",
+		new: "return term.SafeText(name)",
+	},
+	{
 		id: "K28", effect: "a new node gets no trust list",
 		file: "internal/identity/homedir/issue.go", test: "TestIssuedHomesStartWithTheTrustList",
 		old: "draft.writeNodeTrustLists(trust.TrustLists())",

@@ -173,6 +173,10 @@ var defences = map[string]string{
 	"K27": "TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns",
 	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
 	"K29": "TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
+	"K30": "TestNoSignatureOfAStolenRootKeyIsTrusted TestPlanNamesHostsThatTheThiefsListOmits " +
+		"TestNewRootKeyRepeatsNoListOfTheThief TestLaptopThiefEndsWithOneCommand",
+	"K31": "TestRecordsOfAnotherClusterAreRefused TestNamesFromAHostStayOneArgument TestLargeMessagesAreRefused " +
+		"TestHostCannotControlTheTerminal",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +

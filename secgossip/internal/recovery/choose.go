@@ -148,7 +148,8 @@ func (p *planner) addLocalNode(members map[pki.Name]*node) *node {
 
 // findEvictions collects the latest honest revocation of each subject, and marks the revoked nodes. A
 // revocation is honest if this host had it before the theft, or if the root key or a keeper among members has
-// signed it. That keeper needs an issuing key, because the attacker can give the role to any member.
+// signed it. That keeper needs an issuing key, because the attacker can give the role to any member. If the
+// root key is stolen, no later revocation is honest, but a correction cannot cancel those since the first list.
 func (p *planner) findEvictions(members map[pki.Name]*node) {
 	issuers := p.issuers()
 	p.isHonest = make([]bool, len(p.records.Revocations))
@@ -158,8 +159,8 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 			slices.ContainsFunc(issuers, func(issuer pki.Description) bool { return issuer.Name == keeper.Name })
 		isByRoot := revocation.Keeper != p.Name && p.trust.IsRootKey(revocation.Signer)
 		isOld := !revocation.FirstSeenAt().After(p.Since)
-		if !p.isRecordRelevant(revocation.EndedBy) ||
-			!isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
+		isTrusted := (isByMember || isByRoot) && (!p.IsRootStolen || p.staysInForce(&revocation))
+		if !p.isRecordRelevant(revocation.EndedBy) || !isOld && (!isTrusted || p.records.IsRepetition(i)) {
 			continue
 		}
 		if p.wasVoided(&revocation) {

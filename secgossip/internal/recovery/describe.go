@@ -13,6 +13,7 @@ func (p *planner) fillPlan() {
 	for _, n := range p.nodes {
 		identity := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
 		if n.isStaying {
+			identity.IsKeeper = n.isKeeper() && (!p.IsRootStolen || p.keepsAnIssuer(n.Name))
 			p.Plan.Stay = append(p.Plan.Stay, identity)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
 		} else if identity.Why = p.exclusionReason(n); identity.Why != "" {
@@ -40,6 +41,8 @@ func (p *planner) fillPlan() {
 func (p *planner) exclusionReason(n *node) string {
 	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
 	switch isNew := n.FirstSeenAt().After(p.Since); {
+	case p.mayBeOmittedByAttacker(n):
+		return "omitted by the trust list of " + formatTime(p.trust.MarkedSince())
 	case isStolen, !p.isRecordRelevant(n.EndedBy):
 		return ""
 	case n.isExcluded:
@@ -74,4 +77,14 @@ func (p *planner) describeIssuer(n *node) string {
 		return "; its issuing key ends"
 	}
 	return "; the root key has made this keeper, so it returns by itself"
+}
+
+// mayBeOmittedByAttacker reports whether a member from before the theft is out only because of a later trust list. An
+// attacker with the root key may have signed that list. The node does not return unless the operator names it.
+func (p *planner) mayBeOmittedByAttacker(n *node) bool {
+	isOmitted := !p.isRecordRelevant(n.EndedBy) && n.EndedBy == p.trust.ListMark() && !n.isStaying && !n.isExcluded
+	return p.IsRootStolen && isOmitted && !n.FirstSeenAt().After(p.Since) && n.Name != p.Name &&
+		!slices.ContainsFunc(p.records.Revocations, func(r firstseen.Revocation) bool {
+			return n.isRevokedBy(&r) && !r.FirstSeenAt().After(p.Since)
+		})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -15,6 +16,12 @@ import (
 // invalidateStolenNode adds the key of the stolen node to the ended keys and evicts the node. It also determines
 // whether the plan corrects an earlier list.
 func (p *planner) invalidateStolenNode() error {
+	if p.IsNewList {
+		p.changeMark()
+	}
+	if p.Name == "" && p.IsRootStolen {
+		return nil
+	}
 	stolen := p.findStolen()
 	issuers := slices.DeleteFunc(p.issuers(), func(key pki.Description) bool { return key.Name != p.Name })
 	if stolen == nil && len(issuers) == 0 {
@@ -32,12 +39,17 @@ func (p *planner) invalidateStolenNode() error {
 			return !p.trust.HasEnded(key.Key)
 		})
 	}
-	if p.IsCorrection {
+	if p.IsCorrection = p.IsCorrection && !p.IsNewList; p.IsCorrection {
 		p.listedAt = p.findFirstListTime(stolen)
 		eviction.IssuedBefore = p.listedAt // a later host may have the same name
 	}
 	p.EndsClients, p.Evictions = !p.IsCorrection, append(p.Evictions, eviction)
 	return nil
+}
+
+// changeMark makes the list end all clients, and all nodes that count only by their mark.
+func (p *planner) changeMark() {
+	p.List.Ended, p.EndsClients = append(p.List.Ended, rootplan.NewMarkEntry(p.trust.ListMark(), p.now)), true
 }
 
 // findFirstListTime returns the time of the trust list that first excluded the stolen node. It reads that time
@@ -106,6 +118,13 @@ func (p *planner) invalidateExcludedIssuers() {
 	}
 }
 
+// keepsAnIssuer reports whether an issuing key with this name stays valid.
+func (p *planner) keepsAnIssuer(name pki.Name) bool {
+	return slices.ContainsFunc(p.issuers(), func(key pki.Description) bool {
+		return key.Name == name && !p.hasEnded(key.Key)
+	})
+}
+
 // isSignedByOwnIssuer reports whether issuer is the node's own issuing key and has signed the node's credential.
 func (n *node) isSignedByOwnIssuer(issuer pki.Description) bool {
 	return issuer.Name == n.Name && cose.KeyIDOf(issuer.Key) == n.credential.Signer()
@@ -114,7 +133,7 @@ func (n *node) isSignedByOwnIssuer(issuer pki.Description) bool {
 func (n *node) wasKeeperAt(then time.Time) bool { return n.isKeeper() && !n.FirstSeenAt().After(then) }
 
 // keepsIssuer reports whether an issuing key stays valid. It can trust the date of the issuer, because the
-// root key has signed that date.
+// root key has signed that date. If that key is stolen, only a keeper that stays keeps its issuing key.
 func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) bool {
 	issued := issuer.NotBefore.Add(pki.Backdate)
 	if issuer.Name == p.Name && !p.IsCorrection {
@@ -122,8 +141,11 @@ func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) boo
 	}
 	if n := p.stayingNode(issuer.Name); n != nil && n.isKeeper() {
 		if n.isSignedByOwnIssuer(issuer) || !slices.ContainsFunc(all, n.isSignedByOwnIssuer) {
-			return true
+			return !p.IsRootStolen || n.isNamed || p.isFromBeforeTheft(issuer)
 		}
+	}
+	if p.IsRootStolen {
+		return false
 	}
 	isExcluded := slices.ContainsFunc(p.nodes, func(n *node) bool {
 		return n.isExcluded && n.isSignedByOwnIssuer(issuer)
@@ -133,4 +155,13 @@ func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) boo
 	})
 	isNew := !p.Since.IsZero() && issued.After(p.Since) || p.IsCorrection && !issued.Before(p.trust.MarkedSince())
 	return isNew && !isEvicted
+}
+
+// isFromBeforeTheft reports whether an issuing key existed at Theft.Since. A renewal gives the key a later date, so an
+// identity from before the theft is evidence too.
+func (p *planner) isFromBeforeTheft(issuer pki.Description) bool {
+	hasSigned := slices.ContainsFunc(p.records.Identities, func(identity firstseen.Identity) bool {
+		return identity.Signer == cose.KeyIDOf(issuer.Key) && !identity.FirstSeenAt().After(p.Since)
+	})
+	return hasSigned || p.Since.IsZero() || !issuer.NotBefore.Add(pki.Backdate).After(p.Since)
 }

@@ -9,7 +9,9 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -36,6 +38,14 @@ const (
 	stateReplaced        = "done"
 )
 
+// IsDone reports whether the member refuses the old root key.
+func (m Member) IsDone() bool { return m.State == stateReplaced }
+
+// IsKeeper reports whether the member is a keeper, or has reported an issuing key.
+func (m Member) IsKeeper() bool {
+	return m.isKeeper || m.report != nil && m.report.Issuer != [16]byte{}
+}
+
 // FetchProgress returns the members that a rotation waits for, each with its signed progress report. It
 // returns an error if a member is too old for a rotation.
 func (r *Rotation) FetchProgress(
@@ -47,13 +57,20 @@ func (r *Rotation) FetchProgress(
 	if err != nil {
 		return nil, err
 	}
+	known := r.KnownNodes
+	if r.Stolen != nil {
+		answer.Members = slices.DeleteFunc(answer.Members, func(m *secgossipv1.Member) bool {
+			return r.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil
+		})
+		known = lists.Convert(r.Stolen.Nodes, func(node homedir.ListedNode) string { return string(node.Name) })
+	}
 	listed := cluster.MembersOf(answer.GetMembers())
 	for _, m := range listed {
 		if m.IsExpected() {
 			members = append(members, Member{Node: m.Name, Status: m.Status, State: stateNotReached})
 		}
 	}
-	for _, name := range r.KnownNodes {
+	for _, name := range known {
 		if !slices.ContainsFunc(listed, func(m cluster.Member) bool { return m.Name == name }) {
 			members = append(members, Member{Node: name, Status: "away", State: stateNotReached})
 		}
@@ -72,6 +89,11 @@ func (r *Rotation) FetchProgress(
 		// The new root key must sign the issuing key of a keeper, so a keeper has to answer.
 		if !m.GetKeeper() && outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease()) {
 			mayBeProgram[m.GetName()] = true
+		}
+	}
+	for i, m := range members {
+		if r.Stolen != nil {
+			members[i].isKeeper = len(r.Stolen.FindNode(m.Node, "").Issuers) > 0
 		}
 	}
 	newest, _ := s.Operator.Trust.NewestRoot()

@@ -35,6 +35,11 @@ type Rotation struct {
 	Warn         func(text string, args ...any)
 	Stage        Stage // set by ReplaceRoot
 
+	// Keepers names the keepers that the new root key may certify.
+	Keepers []string
+	// Stolen is set if the old root key is stolen. The rotation then ignores all nodes and issuing keys that it lacks.
+	Stolen *homedir.StolenRoot
+
 	programs map[string]int // for each possibly older Go program, the number of queries without an answer
 }
 
@@ -53,7 +58,7 @@ func (r *Rotation) ReplaceRoot(
 	}
 	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
 	// hosts would otherwise get no list.
-	list, err := next.RepeatTrustList()
+	list, err := next.RepeatTrustList(r.Stolen)
 	if list != nil {
 		_, err = s.TakeTrustList(ctx, &secgossipv1.TakeTrustListRequest{List: list})
 	}
@@ -84,10 +89,19 @@ func (r *Rotation) awaitStates(
 		if err != nil {
 			return nil, nil, err
 		}
+		if next.IsOvertaken() {
+			return nil, nil, problem.New(
+				fmt.Errorf("the old root key has signed another successor%.0w", pki.ErrRootReplaced),
+				"continue in the home that has begun that rotation")
+		}
 		issuers := make(map[pki.Name][16]byte)
-		for _, m := range members {
-			if m.report != nil && m.report.Issuer != ([16]byte{}) {
+		for i, m := range members {
+			switch {
+			case m.report == nil || m.report.Issuer == [16]byte{}:
+			case r.mayCertify(m):
 				issuers[pki.Name(m.Node)] = m.report.Issuer
+			case !m.report.IsReady:
+				members[i].Problem = "this command has not shown its issuing key, and so does not certify it"
 			}
 		}
 		signed, err := next.Reissue(issuers, time.Now())
@@ -104,8 +118,7 @@ func (r *Rotation) awaitStates(
 		var missing []string
 		for _, m := range members {
 			r.OnProgress(m)
-			if !slices.Contains(states, m.State) &&
-				!slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
+			if !slices.Contains(states, m.State) && r.isAwaited(m) {
 				missing = append(missing, term.SafeText(m.Node))
 			}
 		}
@@ -116,6 +129,25 @@ func (r *Rotation) awaitStates(
 			return nil, nil, ctx.Err()
 		}
 	}
+}
+
+// mayCertify reports whether the new root key may sign the issuing key that a member has reported.
+func (r *Rotation) mayCertify(m Member) bool {
+	if r.Stolen != nil {
+		return r.Stolen.KeepsIssuer(m.report.Issuer)
+	}
+	return slices.Contains(r.Keepers, m.Node)
+}
+
+// isAwaited reports whether the rotation waits for a member. An absent ordinary host must not keep a stolen key valid.
+func (r *Rotation) isAwaited(m Member) bool {
+	mayFollow := r.Stolen != nil && !m.isKeeper && m.report == nil && m.Status != "alive"
+	return !mayFollow && !slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node)
+}
+
+// HasLaggingMember reports whether the rotation would wait for a member that has not confirmed the newest root key.
+func (r *Rotation) HasLaggingMember(members []Member) bool {
+	return slices.ContainsFunc(members, func(m Member) bool { return !m.IsDone() && r.isAwaited(m) })
 }
 
 // CheckSkippedNodes returns a usage error if --without names no member, because a typo would skip the wrong host.

@@ -2,6 +2,7 @@ package via
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -49,4 +50,10 @@ func (l Laptop) UseRecords(subject string, f func(Records) error) error {
 func (h *Host) SendTrustList(req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	got, err := h.callHost(request{TrustList: req})
 	return got.TrustList, err
+}
+
+// GuessAgent returns the host as an agent at the RPC port of a new keeper.
+func (l Laptop) GuessAgent() homedir.Agent {
+	addr := net.JoinHostPort(l.address, KeeperRPC[1:])
+	return homedir.Agent{Node: string(l.Membership.Node), Addr: addr}
 }

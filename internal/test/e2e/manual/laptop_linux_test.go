@@ -42,7 +42,7 @@ func TestLaptopRunsTheWholeCluster(t *testing.T) {
 		pass             = " --passphrase-file root.pass"
 		found            = "secgossip init --cluster prod --node web-1 --create-passphrase-file root.pass"
 	)
-	h.onLaptop(1, found+" --via guest@203.0.113.7", "needs sudo without a password")
+	h.onLaptop(1, found+" --via guest@203.0.113.7", "sudo on guest@203.0.113.7 refuses the command")
 	h["web-1"].MustRun("nft", "table ip closed { chain in { type filter hook input priority 0; tcp dport 7373 reject; }; }")
 	h.onLaptop(3, found+web1, "open port 7373")
 	h["web-1"].MustRun("nft", "delete table ip closed")
@@ -82,7 +82,7 @@ func TestLaptopRunsTheWholeCluster(t *testing.T) {
 	h.onLaptop(0, "secgossip backup last.backup"+pass+" && secgossip pki renew"+pass+web3+" && mv laptop thief")
 	h.onLaptop(0, "secgossip --home thief invite client spy --grant admin | secgossip --home spy enroll")
 	h.onLaptop(0, "secgossip restore last.backup"+pass)
-	h.onLaptop(0, "secgossip evict web-4 --since 0s --new-key"+pass+web3)
+	h.onLaptop(0, "secgossip evict web-4 --since 0s --new-key"+pass+web3, "new trust list")
 	h.onLaptop(0, "secgossip pki rotate --again --create-passphrase-file new.pass"+pass, "secgossip backup")
 	if h.onLaptop(0, "secgossip pki signer") == signer {
 		t.Error("--new-key has kept the key")

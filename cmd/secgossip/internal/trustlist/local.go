@@ -1,0 +1,88 @@
+package trustlist
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Local is the Member of the host on which the command runs.
+type Local struct {
+	Home     homedir.Home
+	Keeper   homedir.KeeperOptions
+	Agent    *session.Session // uses the host socket, because a stolen keeper may have revoked all clients
+	IsDryRun bool             // the stored records suffice if the agent does not run
+}
+
+func (l Local) readRecords(ctx context.Context, theft homedir.Theft) (*homedir.Recovery, []*secgossipv1.Value, error) {
+	values, err := l.saveRecords(ctx)
+	if err != nil && !l.IsDryRun {
+		return nil, nil, err
+	}
+	plan, err := l.Home.PlanRecovery(l.Keeper.StateDir, theft, time.Now())
+	return plan, values, err
+}
+
+// saveRecords makes the agent write its records, and returns its values. It returns an error unless the agent can
+// accept a trust list.
+func (l Local) saveRecords(ctx context.Context) ([]*secgossipv1.Value, error) {
+	if err := client.CheckSocket(l.Keeper.StateDir.Socket()); err != nil {
+		return nil, problem.New(fmt.Errorf("%w: %w", session.ErrUnreachable, err),
+			"run this as root on a host of the cluster whose agent runs: {}. An evicted agent starts, too. "+
+				"On a laptop, name such a host by --via",
+			problem.Here("systemctl start secgossip"))
+	}
+	answer, err := l.sendList(ctx, new(secgossipv1.TakeTrustListRequest))
+	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
+		return nil, problem.OldAgent.Wrap(errors.New("the agent of this host is too old for trust lists"),
+			"upgrade it, and run {}", problem.Here("systemctl restart secgossip"))
+	}
+	return answer.GetValues(), err
+}
+
+// checkPlan returns nil, because the agent of this host has verified each record.
+func (Local) checkPlan(*Plan) error { return nil }
+
+func (l Local) sendList(
+	ctx context.Context, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
+	return callWithList(ctx, l.Agent, req)
+}
+
+func (l Local) makeKeeper(root *pki.Authority, _ *Plan) error {
+	return l.Home.MakeKeeper(root, l.Keeper, time.Now())
+}
+
+func (l Local) startKeeper(ctx context.Context, plan *Plan) error {
+	if _, err := l.Agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
+		return problem.New(
+			fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node, l.Agent.ExplainCallError(err)),
+			"run {}", problem.Here("systemctl restart secgossip"))
+	}
+	return nil
+}
+
+func (l Local) confirmList(
+	ctx context.Context, _ *Plan, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
+	return l.sendList(ctx, req)
+}
+
+// callWithList passes a request to the agent of a session.
+func callWithList(
+	ctx context.Context, s *session.Session, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
+	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.TakeTrustList, req)
+	return answer, s.ExplainCallError(err)
+}

@@ -1,0 +1,71 @@
+package trustlist
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Remote is the Member that --via names. That host may lie.
+type Remote struct {
+	Laptop  via.Laptop
+	Records via.Records
+	// ListAgents returns the agents that the laptop's client calls.
+	ListAgents func() ([]homedir.Agent, error)
+	// Connect returns a session of the laptop's client with one agent.
+	Connect func(homedir.Agent) (*session.Session, error)
+
+	// Keeper is a keeper that has accepted the laptop's client under the list. It is zero before that.
+	Keeper homedir.Agent
+	// Start describes the host if it has become a keeper.
+	Start via.Result
+}
+
+func (r *Remote) readRecords(_ context.Context, theft homedir.Theft) (*homedir.Recovery, []*secgossipv1.Value, error) {
+	plan, err := r.Records.PlanRecovery(theft, time.Now())
+	return plan, r.Records.Values, err
+}
+
+// checkPlan returns an error if the list would keep a node that no signature supports.
+func (r *Remote) checkPlan(plan *Plan) error {
+	if claimed := r.Laptop.Membership.Node; claimed != plan.Node {
+		return problem.New(fmt.Errorf("%w, because %s is the node %.64q, but has sent the credential of %s",
+			homedir.ErrTheft, r.Laptop.Destination, claimed, plan.Node), "name another member by --via")
+	}
+	for _, line := range plan.Lines {
+		if line.Action == "stays" && !line.IsVerified {
+			return problem.New(fmt.Errorf("%w, because no signature of the cluster supports the node %s",
+				homedir.ErrTheft, term.SafeText(line.Name)),
+				"name another member by --via, or add --without {}", term.SafeText(line.Name))
+		}
+	}
+	return nil
+}
+
+func (r *Remote) sendList(
+	_ context.Context, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
+	return r.Laptop.SendTrustList(req)
+}
+
+func (r *Remote) makeKeeper(root *pki.Authority, plan *Plan) error {
+	return r.Laptop.Promote(root, plan.Node)
+}
+
+// startKeeper opens the RPC port of the host.
+func (r *Remote) startKeeper(ctx context.Context, plan *Plan) (err error) {
+	r.Start, err = r.Laptop.StartNode(ctx, via.Setup{Node: plan.Node, IsKeeper: true, PublicIP: r.Laptop.PublicIP()})
+	if err != nil {
+		return problem.New(err, "the trust list holds. Fix this, and run {}",
+			problem.Here("secgossip invite {1} --role keeper --via {2}", plan.Node, r.Laptop.Destination))
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// checkPassphraseFlags returns a usage error if --create-passphrase-file is invalid or names the old passphrase, which
+// may have leaked.
+func checkPassphraseFlags(home homedir.Home, root rootFlags, newPassphrase prompt.NewSource) error {
+	old, oldErr := os.Stat(root.passphraseFile)
+	next, nextErr := os.Stat(newPassphrase.FileToCreate)
+	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
+		return problem.New(
+			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", session.ErrUsage,
+				root.passphraseFile),
+			"name a new file")
+	}
+	return newPassphrase.CheckFlags(home)
+}
+
+// newOrder decides between a new key and the rest of an earlier rotation. After a theft, --again is not needed.
+func (r *rootRotation) newOrder(
+	ctx context.Context, home homedir.Home, trust *pki.Trust, members []rootkey.Member,
+) homedir.ReplaceRootOptions {
+	order := homedir.ReplaceRootOptions{
+		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, NewRoot: r.askNew,
+		HasLaggingMember: r.Stolen == nil && r.HasLaggingMember(members),
+	}
+	if r.Stolen != nil && !trust.IsRootChanging() {
+		order.IsRepeat = r.Stolen.IsNewestIn(trust)
+	}
+	if order.NewRoot == nil {
+		exists := home.HasNextRoot() || home.IsRootReplacementComplete(trust) && !order.IsRepeat
+		order.NewRoot = r.e.newRootPassphrase(ctx, r.newPassphrase, exists)
+	}
+	return order
+}
+
+// newRootPassphrase returns the source of the passphrase for the new root key, which may exist already.
+func (e *env) newRootPassphrase(ctx context.Context, source prompt.NewSource, exists bool) homedir.Passphrase {
+	return func() ([]byte, error) {
+		if exists {
+			return e.prompter.ReadPassphrase(ctx, source.Path(), "Passphrase of the new root key: ")
+		}
+		return e.prompter.ObtainNewPassphrase(ctx, source, "Passphrase for the new root key: ")
+	}
+}
+
+// checkOrder returns an error if the rotation cannot begin, or if the flags ask for a key that it would not make.
+func (r *rootRotation) checkOrder(home homedir.Home, order homedir.ReplaceRootOptions) error {
+	if err := home.CheckSuccession(order); err != nil {
+		return err
+	}
+	if !home.IsRootReplacementComplete(order.Trust) || order.IsRepeat || r.Stolen != nil {
+		return nil
+	}
+	if _, err := os.Stat(r.newPassphrase.FileToCreate); r.newPassphrase.FileToCreate != "" && err != nil {
+		return problem.New(
+			fmt.Errorf("%w: the root key was replaced before, so this line would make no key for %q",
+				session.ErrUsage, r.newPassphrase.FileToCreate),
+			"nothing was changed; to make another root key, add --again")
+	}
+	r.e.warn("this command only confirms the earlier rotation. For another new root key, add --again")
+	return nil
+}
+
+// showKeepers names the keepers that the new root key will certify. Call it before the prompt for the passphrase.
+func (r *rootRotation) showKeepers(
+	ctx context.Context, s *session.Session, home homedir.Home, members []rootkey.Member,
+) error {
+	if r.Stolen != nil {
+		return r.showLastList(ctx, s, home)
+	}
+	r.Keepers = lists.NamesWhere(members, func(m rootkey.Member) (string, bool) { return m.Node, m.IsKeeper() })
+	fmt.Fprintf(r.e.stderr, "The new root key will certify these keepers: %s.\n",
+		term.SafeText(strings.Join(r.Keepers, ", ")))
+	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))
+	if err != nil || answer.GetTrustList() == nil { // an older agent lacks this call
+		return nil
+	}
+	unlisted := lists.NamesWhere(r.Keepers, func(name string) (string, bool) {
+		return term.SafeText(name), !slices.Contains(answer.GetTrustList().GetNodes(), name)
+	})
+	if len(unlisted) > 0 {
+		r.e.warn("these keepers are not on the trust list: {}. If one is not yours, press Ctrl-C and evict it first",
+			strings.Join(unlisted, ", "))
+	}
+	return nil
+}

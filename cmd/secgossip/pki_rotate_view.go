@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// rootView is the JSON output of `pki rotate`.
+type rootView struct {
+	Phase        string           `json:"phase"` // none, replacing or replaced
+	Root         string           `json:"root"`  // ID of the newest root key
+	ExpiresAt    time.Time        `json:"until"`
+	Members      []rootkey.Member `json:"members"`
+	MissingNodes []string         `json:"missing"`
+	IsUnchanged  bool             `json:"unchanged,omitempty"` // the command has neither begun nor finished a rotation
+
+	summary string
+}
+
+func newRootView(trust *pki.Trust, members []rootkey.Member, missing []string) *rootView {
+	id, until := trust.NewestRoot()
+	view := &rootView{
+		Phase: "none", Root: fmt.Sprintf("%x", id[:]), ExpiresAt: until,
+		Members: members, MissingNodes: append([]string{}, missing...), summary: "The root was never replaced",
+	}
+	switch {
+	case trust.IsRootChanging():
+		view.Phase, view.summary = "replacing", "The root is being replaced, and both are trusted"
+	case trust.IsRootReplaced():
+		view.Phase, view.summary = "replaced", "The root was replaced"
+	}
+	return view
+}
+
+// markUnchanged replaces the summary of a command that has neither begun nor finished a rotation.
+func (view *rootView) markUnchanged(summary string) *rootView {
+	view.IsUnchanged, view.summary = true, summary
+	return view
+}
+
+func (view *rootView) show(w io.Writer) {
+	fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", view.summary, view.Root[:16],
+		term.FormatDate(view.ExpiresAt))
+	term.WriteTable(w,
+		term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, view.Members, func(m rootkey.Member) []string {
+			return []string{term.SafeText(m.Node), term.SafeText(m.Status), m.State, term.SafeText(m.Problem)}
+		}))
+}
+
+// newFollowersError returns the error for members that have missed the end of a rotation, or nil.
+func newFollowersError(missing []string) error {
+	return session.SilentNodesError(missing,
+		"hosts that come back learn of it from the first member they meet. For a keeper, {}",
+		problem.RootMissed.Fix.With("NAME"))
+}
+
+// describeStage returns the progress to report if the command is interrupted.
+func describeStage(stage rootkey.Stage) string {
+	switch stage {
+	case rootkey.BothTrusted:
+		return "both roots are trusted: repeat the command to continue"
+	case rootkey.Replaced:
+		return "the root was replaced, and hosts learn of it automatically"
+	}
+	return "nothing was changed"
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/pki"
+)
+
+func (c *theftCommand) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "end the theft of a keeper or laptop that was safe until `TIME`")
+	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep these `NAMES` too, or only these without --since")
+	cmd.Flags().StringSliceVar(&c.leftOut, "without", nil, "keep the hosts with these `NAMES` off the trust list")
+	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
+	cmd.Flags().BoolVar(&c.hasNewKey, "new-key", false, newKeyUsage)
+	cmd.Flags().BoolVar(&c.isRepeat, "again", false, "sign a new trust list, and not a correction")
+	addNewPassphraseFlags(cmd.Flags(), &c.newPassphrase, "new-passphrase-file",
+		"for a stolen laptop, read the new root key's passphrase from `FILE`")
+}
+
+// isRequested reports whether the command line has a flag for trust lists.
+func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || cmd.Flags().Changed("without") ||
+		c.isDryRun || c.hasNewKey || c.isRepeat || c.newPassphrase.Path() != ""
+}
+
+// parseTheft validates the command line and converts it to a homedir.Theft.
+func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
+	for _, flag := range []string{"list", "with-invited"} {
+		if cmd.Flags().Changed(flag) {
+			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s",
+				session.ErrUsage, flag)
+		}
+	}
+	if c.req.GetClient() && c.isHostOnly {
+		return theft, fmt.Errorf("%w: --client and --host: name one", session.ErrUsage)
+	}
+	if c.newPassphrase.Path() != "" && !c.req.GetClient() {
+		return theft, fmt.Errorf("%w: only `evict client NAME --since TIME` makes a new root key", session.ErrUsage)
+	}
+	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
+		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES",
+			session.ErrUsage)
+	}
+	if c.sinceFlag == "" && len(c.keptNodes) == 0 {
+		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", session.ErrUsage)
+	}
+	if len(c.req.GetReason()) > maxReason {
+		return theft, fmt.Errorf("%w: --reason of %d bytes: at most %d", session.ErrUsage, len(c.req.GetReason()),
+			maxReason)
+	}
+	if theft.Name, err = pki.ParseName(args[0]); err != nil {
+		return theft, fmt.Errorf("%w: evict %.64q: %w", session.ErrUsage, args[0], err)
+	}
+	for _, name := range c.keptNodes {
+		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
+	}
+	for _, text := range c.leftOut {
+		name, err := pki.ParseName(strings.ToLower(scalar.Trim(text)))
+		if err != nil {
+			return theft, fmt.Errorf("%w: --without %.64q: %w", session.ErrUsage, text, err)
+		}
+		theft.Without = append(theft.Without, name)
+	}
+	if c.sinceFlag != "" {
+		if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, time.Now()); err != nil {
+			return theft, fmt.Errorf("%w: --since %w", session.ErrUsage, err)
+		}
+	}
+	return theft, nil
+}
