@@ -6,9 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -37,6 +40,7 @@ type renewalState struct {
 	pausedUntil time.Time     // end of the pause after a failed attempt
 	isRequested bool          // the agent has requested a renewal; see rpcauth.RenewHeader
 	isRenewed   bool          // a requested renewal has succeeded; see AwaitRenewal
+	refusal     error         // why the keepers have refused the last attempt for good, or nil
 	isUnsaved   bool          // writing the renewed certificate and token to disk has failed
 	attemptDone chan struct{} // closed when the running attempt ends; nil if no attempt is running
 	tasks       taskGroup
@@ -132,12 +136,28 @@ func (c *Client) awaitRenewal(ctx context.Context) {
 }
 
 // signingToken returns the token for signing a request. It first waits for a renewal that the agent has requested.
+// It fails if the client needs a new invitation, because only some hosts would accept the request.
 func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error) {
 	if c.isClosed() {
 		return nil, ErrClosed
 	}
 	c.awaitRenewal(ctx)
+	if err := c.renewals.checkRefusal(); err != nil {
+		return nil, err
+	}
 	return homedir.SigningToken(c.currentIdentity.Load(), now)
+}
+
+// checkRefusal returns an error if the client needs a new invitation. After the pause, the client tries again.
+func (r *renewalState) checkRefusal() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.refusal == nil || time.Now().After(r.pausedUntil) {
+		return nil
+	}
+	return problem.New(r.refusal, "run {} and {}. Then remove the folder client from this home, and run {}",
+		problem.OnKeeper("secgossip evict client NAME"), problem.OnKeeper("secgossip invite client NAME --grant GRANT"),
+		problem.Here("secgossip enroll"))
 }
 
 // renewLocked starts a renewal attempt, unless an attempt is already running. The caller must hold renewals.mu.
@@ -157,7 +177,10 @@ func (c *Client) renewIdentity() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.attemptDone)
-	r.attemptDone = nil
+	r.attemptDone, r.refusal = nil, nil
+	if connect.CodeOf(err) == connect.CodePermissionDenied {
+		r.refusal = err
+	}
 	if err != nil || r.isUnsaved {
 		r.pausedUntil = time.Now().Add(min(pki.TermOf(own.Certificate.Leaf).Life/60, renewPause))
 	}

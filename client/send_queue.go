@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -126,8 +125,12 @@ type signedBatch struct {
 
 // signAndSend signs events and sends them to the agent, in requests of at most maxCallSize bytes.
 func (c *Client) signAndSend(events []*pendingEvent) {
-	c.awaitRenewal(c.ctx) // nodes may refuse the old token
-	for batches := c.signEvents(events); len(batches) > 0; {
+	token, err := c.signingToken(c.ctx, time.Now())
+	if err != nil {
+		c.queue.finishEvents(events, err)
+		return
+	}
+	for batches := c.signEvents(events, token); len(batches) > 0; {
 		count, size := 0, 0
 		for count < len(batches) && (count == 0 || size+len(batches[count].raw) <= maxCallSize) {
 			size += len(batches[count].raw)
@@ -139,13 +142,13 @@ func (c *Client) signAndSend(events []*pendingEvent) {
 }
 
 // signEvents signs consecutive similar events as batches. It skips events whose context has ended.
-func (c *Client) signEvents(events []*pendingEvent) (batches []signedBatch) {
+func (c *Client) signEvents(events []*pendingEvent, token []byte) (batches []signedBatch) {
 	for len(events) > 0 {
 		count := 1
 		for count < len(events) && canShareSignature(events[0].req, events[count].req) {
 			count++
 		}
-		batches = append(batches, c.signBatches(events[:count])...)
+		batches = append(batches, c.signBatches(events[:count], token)...)
 		events = events[count:]
 	}
 	return batches
@@ -157,7 +160,7 @@ func canShareSignature(a, b rpcauth.EventRequest) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
+func (c *Client) signBatches(events []*pendingEvent, token []byte) (batches []signedBatch) {
 	c.queue.mu.Lock()
 	defer c.queue.mu.Unlock()
 	var live []*pendingEvent
@@ -172,11 +175,6 @@ func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	}
 	now := time.Now()
 	req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, len(live))
-	token, err := homedir.SigningToken(c.currentIdentity.Load(), now)
-	if err != nil {
-		finishEventsLocked(live, err)
-		return nil
-	}
 	all, err := rpcauth.SignEvents(c.operator.Key, token, req, now)
 	for _, signed := range all {
 		batches = append(batches, signedBatch{signed.Raw, live[:len(signed.IDs)]})

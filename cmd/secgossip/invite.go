@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -146,6 +147,7 @@ type invitationView struct {
 
 	addresses []netip.AddrPort // addresses of the keeper
 	grants    []rpcauth.Grant
+	canWiden  bool // an older keeper has added the former grants of the client
 }
 
 // printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused names.
@@ -160,6 +162,10 @@ func (e *env) printInvitations(ctx context.Context, order invitationOrder, names
 	}
 	if len(views) == 0 {
 		return refused.asError()
+	}
+	if slices.ContainsFunc(views, func(view invitationView) bool { return view.canWiden }) {
+		e.warn("this keeper is older: the client also gets the grants of its revoked and narrowed tokens. " +
+			"Without --life, it loses its time limit. To prevent that, upgrade the keeper and invite again")
 	}
 	e.recordChange("%d hosts were invited", len(views))
 	return errors.Join(e.printResult(map[string][]invitationView{"invitations": views}, func(w io.Writer) {

@@ -33,7 +33,8 @@ func inviteAll(
 		switch {
 		case err == nil:
 			views = append(views, view)
-		case len(names) > 1 && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition):
+		case len(names) > 1 && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition ||
+			code == connect.CodeNotFound):
 			refused.addNames(err, name)
 		case len(views) > 0: // the remaining names would fail with the same error
 			refused.addNames(s.ExplainCallError(err), names[i:]...)
@@ -66,6 +67,10 @@ func inviteOne(
 	if connect.CodeOf(err) == connect.CodeAlreadyExists && order.Kind == pki.KindClient {
 		return view, explainTakenClient(err, order.isRepeat, name == s.Operator.Name)
 	}
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return view, problem.New(err, "call the keeper that has issued that token, with --rpc-addr. "+
+			"Or run {}, and invite the client with all its grants", problem.Here("secgossip evict client {1}", name))
+	}
 	if err != nil {
 		return view, explainInvite(err)
 	}
@@ -85,7 +90,7 @@ func inviteOne(
 	return invitationView{
 		Name: cmp.Or(string(name), order.Names), Invitation: invitation.Text(), ExpiresAt: invitation.Ends,
 		ID: string(rpcauth.InvitationName(keys.HostKey)), Hosts: max(1, order.Hosts), addresses: invitation.Addresses,
-		grants: order.Grants,
+		grants: order.Grants, canWiden: order.hasHeldGrants && !answer.GetKeepsLimits(),
 	}, nil
 }
 

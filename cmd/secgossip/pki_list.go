@@ -127,6 +127,9 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 	if answer.GetIsPartial() {
 		return "the keepers' list has overflowed, and lacks the identities that expire first"
 	}
+	if evicted := answer.GetEvictedKeepers(); len(evicted) > 0 {
+		return "it may lack the last clients of these evicted keepers: " + term.SafeText(strings.Join(evicted, ", "))
+	}
 	return ""
 }
 

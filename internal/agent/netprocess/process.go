@@ -49,6 +49,7 @@ type process struct {
 	enrollServer  enrollServer
 	tags          *tags
 	renewNow      chan struct{} // wakes the renewer of this node's certificate
+	syncNow       chan struct{} // wakes syncEnrollmentsLoop
 	identityStore storedIdentity
 
 	dispatcher  callDispatcher // routes RPC calls to the service

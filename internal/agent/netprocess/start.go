@@ -59,6 +59,7 @@ func startProcess(
 		runner:         runner,
 		tags:           &tags{runner: runner, settings: settings.Tags},
 		renewNow:       make(chan struct{}, 1),
+		syncNow:        make(chan struct{}, 1),
 		logs:           logs.NewHub(),
 		leaveRequested: make(chan struct{}),
 		leaveDone:      make(chan struct{}),

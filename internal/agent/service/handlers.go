@@ -10,6 +10,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/runs/question"
 )
 
@@ -24,6 +25,7 @@ type Runner interface {
 	Invitations() []link.Invitation
 	InvitationUses(ctx context.Context, id string) (link.InvitationUses, error)
 	TokenBegin(ctx context.Context, name string) (int64, error)
+	LatestTokens(ctx context.Context) (enrollments.List, error)
 }
 
 // ListHandlers lists the handlers and their status.

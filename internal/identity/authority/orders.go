@@ -95,22 +95,25 @@ func (r ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity,
 
 func (r ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, r.Token) }
 
-// RestrictedToken is an Order that replaces the token of a client with a token that has fewer grants. A final (not
-// renewable) token keeps its expiry. Other tokens get the full lifetime of the former token, because a token that
-// expires before its certificate is never renewed.
+// LifeOfReplacement returns the lifetime of a token that replaces former. A final (not renewable) token keeps its
+// expiry. Other tokens get the full lifetime, because a token that expires before its certificate is never renewed.
+func LifeOfReplacement(former *rpcauth.Token, now time.Time) time.Duration {
+	if former.IsFinal() {
+		return former.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
+	}
+	return min(former.NotAfter.Sub(former.NotBefore)-pki.Backdate, pki.ClientLife)
+}
+
+// RestrictedToken is an Order that replaces the token of a client with a token that has fewer grants.
 type RestrictedToken struct {
 	FormerToken *rpcauth.Token
 	Grants      []rpcauth.Grant
 }
 
 func (t RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	life := min(t.FormerToken.NotAfter.Sub(t.FormerToken.NotBefore)-pki.Backdate, pki.ClientLife)
-	if t.FormerToken.IsFinal() {
-		life = t.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
-	}
 	request := rpcauth.TokenRequest{
 		Subject: t.FormerToken.Subject, Key: t.FormerToken.Key,
-		Grants: t.Grants, Life: life, Final: t.FormerToken.IsFinal(),
+		Grants: t.Grants, Life: LifeOfReplacement(t.FormerToken, now), Final: t.FormerToken.IsFinal(),
 	}
 	_, token, err := rpcauth.Mint(by, request, now)
 	return Identity{Token: token}, err

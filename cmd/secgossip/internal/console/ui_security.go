@@ -110,6 +110,9 @@ func (r *securityReader) readClients(t *ui.Table) error {
 				formatTime(e.GetSince()), formatTime(e.GetCertificate().GetUntil()))
 		}
 	}
+	if evicted := answer.GetEvictedKeepers(); len(evicted) > 0 {
+		t.Note = "the list may lack the last clients of these evicted keepers: " + strings.Join(evicted, ", ")
+	}
 	if silent := answer.GetSilent(); len(silent) > 0 {
 		t.Note = "the list may be incomplete, because these keepers did not answer: " + strings.Join(silent, ", ")
 	}

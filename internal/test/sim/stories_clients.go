@@ -1,0 +1,53 @@
+//go:build linux
+
+package sim
+
+import (
+	"strings"
+	"time"
+)
+
+// This file has stories about the rights and the renewal of clients.
+
+// loseKeeperOfClients loses and evicts a keeper just after it has issued two clients. The other keeper has seen only
+// the client job, which must keep working. The client scripts must be listed, and must start no handler.
+func (s *step) loseKeeperOfClients() {
+	s.foundCluster(plainTraits(3, 2))
+	keeper, lost, h := s.members[0], s.members[1], s.members[2]
+	time.Sleep(2 * s.healingTime())
+	invite := func(name string) string {
+		return s.admin.mustRun("", addressTo(lost, []string{"invite", "client", name, "--grant", "admin"})[1:]...)
+	}
+	job := &client{machine: s.addMachine("job")}
+	job.mustRun(invite("job"), "enroll")
+	s.callAgent(job, keeper, "members")
+	h.mustRun(invite("scripts"), "enroll")
+	h.mustRun("", addressTo(h, []string{"members"})...)
+	time.Sleep(3 * time.Second)
+	e := s.beginHostEviction(lost)
+	lost.cutPower()
+	time.Sleep(2 * detectionTime)
+	s.evictIdentity(e, keeper)
+
+	r := s.callAgent(s.admin, keeper, "pki", "list")
+	s.expectf(commandsWork, strings.Contains(r.stdout, `"scripts"`) && strings.Contains(r.stdout, `"partial"`),
+		"got %v, want a partial list with the client scripts", r)
+	r = h.runCommand("", addressTo(h, []string{"event", "work"})...)
+	s.expectf(commandsWork, r.code == exitRefused && strings.Contains(r.stderr, "needs a new invitation"),
+		"got %v, want that the client scripts needs a new invitation", r)
+	r = s.fireEvent(job, h, s.newEvent("work", filter{}), waitDone)
+	s.expectf("honest clients stay accepted", r.code == 0, "the first event of the job ended with %v", r)
+}
+
+// addGrantToGuest adds a grant to a client that lasts one day. The client must still end after that day.
+func (s *step) addGrantToGuest() {
+	s.foundCluster(plainTraits(3, 1))
+	guest, keeper := s.addMachine("guest"), s.members[0]
+	guest.mustRun(keeper.mustRun("", "invite", "client", "guest", "--grant", "members:read", "--life", "1d"), "enroll")
+	time.Sleep(time.Hour)
+	guest.mustRun(keeper.mustRun("", "invite", "client", "guest", "--again", "--grant", "keys:read"), "enroll")
+	guest.mustRun("", "members")
+	s.passWeeks(1)
+	r := guest.runCommand("", "members")
+	s.expectf(commandsWork, r.code != 0, "got %v, want that the client has ended", r)
+}
