@@ -2,11 +2,14 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestHostThatWasEnrolledAgainIsListedOnce(t *testing.T) {
@@ -37,5 +40,15 @@ func TestTextOfAHostStaysTextInTheCommandsOfAnEviction(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want it to contain %q", out.String(), want)
 		}
+	}
+}
+
+func TestHostOfViaReceivesARevocationOnlyIfNoOtherAgentAnswers(t *testing.T) {
+	r := &rootRevocation{viaNode: "a", revokeCommand: &revokeCommand{
+		e: &env{stderr: io.Discard}, via: "root@a", req: &secgossipv1.RevokeRequest{Verb: "evict", Name: "b"},
+	}}
+	got := r.orderAgents([]homedir.Agent{{Node: "a"}, {Node: "b"}, {Node: "c"}})
+	if want := []homedir.Agent{{Node: "c"}, {Node: "a"}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // sendSigned sends the agent a node's revocations, which the root key has signed. Unless --host is set, it also asks
@@ -43,9 +44,10 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	if req.GetVerb() != "unban" {
 		checkNodeName(ctx, s, &view, req.GetName())
 	}
+	var client *secgossipv1.RevokeNameResponse
 	var clientErr error
 	if verb := r.chooseClientVerb(former); verb != "" {
-		clientErr = r.revokeClient(ctx, s, verb, &view)
+		client, clientErr = r.revokeClient(ctx, s, verb, &view)
 	}
 	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
@@ -62,7 +64,13 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	if req.GetVerb() == "evict" && !view.IsUnknown {
 		e.printText("If %s was stolen, add --since.", req.GetName())
 	}
-	return errors.Join(r.confirmAtKeepers(ctx, s), r.judgeRevocation(ctx, s, view, view.IsUnknown))
+	invitedErr := r.checkInvited(client)
+	if r.isRecursive && clientErr != nil {
+		invitedErr = problem.New(fmt.Errorf("the identities that %s has invited stay valid", req.GetName()),
+			"on a keeper, run {}",
+			problem.OnKeeper("secgossip {1} client {2} --with-invited", req.GetVerb(), req.GetName()))
+	}
+	return errors.Join(invitedErr, r.confirmAtKeepers(ctx, s), r.judgeRevocation(ctx, s, view, view.IsUnknown))
 }
 
 // checkPlanIsComplete returns an error if the agent has a revocation of a node that would end with its signer, but is
@@ -103,26 +111,28 @@ func hasBan(all []*secgossipv1.Revocation, kind pki.Kind, name string) bool {
 }
 
 // revokeClient asks the agent to revoke the client of the name, and adds the result to the view of the node.
-func (r *rootRevocation) revokeClient(ctx context.Context, s *session.Session, verb string, view *revokedView) error {
+func (r *rootRevocation) revokeClient(
+	ctx context.Context, s *session.Session, verb string, view *revokedView,
+) (*secgossipv1.RevokeNameResponse, error) {
 	name := r.req.GetName()
 	answer, err := s.RevokeName(ctx, &secgossipv1.RevokeNameRequest{
 		Verb: verb, Name: name, Kind: "client", Reason: r.req.GetReason(), WithInvited: r.isRecursive,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	node := *view
 	*view = revokedViewOf(answer.GetDone())
 	view.addInvited(answer)
 	// If the nearest name is the name itself, the keeper has enrolled a node of that name.
 	if node.IsUnknown && answer.GetNearest() != name {
-		r.checkName(view, answer, false)
+		r.checkName(view, answer, rpcauth.IsInvitation(name) && !answer.GetHasInvitation())
 	}
 	view.Revocations = append(node.Revocations, view.Revocations...)
 	view.ClosedInvitations = append(node.ClosedInvitations, view.ClosedInvitations...)
 	view.AcceptedBy, view.ReturnedKeepers = node.AcceptedBy, node.ReturnedKeepers
 	view.check, view.isKindUnknown = mergeChecks(node.check, view.check), view.isKindUnknown || node.IsUnknown
-	return nil
+	return answer, nil
 }
 
 // warnOfReturnedKeepers prints the command that revokes each returned keeper again. former holds the revocations from
