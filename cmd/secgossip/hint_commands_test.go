@@ -39,9 +39,12 @@ var (
 var sampleValues = strings.NewReplacer(
 	"NEW-NAME", "web-2", "--hosts %s", "--hosts 2",
 	"GRANT", "monitor", "evict ID", "evict invitation.0123456789abcdef", "TIME", "24h", "CLUSTER", "demo", "NAME", "web-1", "NODE", "web-1", "--event %s", "--event "+sampleEventID,
-	"outcome %s", "outcome "+sampleEventID, "--wait %s", "--wait "+sampleEventID, "%s %s --root-file", "ban %s --root-file",
-	"%s %s --client", "evict %s --client", "ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
+	"outcome %s", "outcome "+sampleEventID, "--wait %s", "--wait "+sampleEventID,
+	"ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
 )
+
+// sampleVerbs replaces the verb and the kind in the hints that evict, ban and unban share.
+var sampleVerbs = strings.NewReplacer("^%s %s %s", "evict node %s", "^%s ", "evict ", "^", "")
 
 const sampleEventID = "6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7"
 
@@ -59,6 +62,7 @@ func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
 	delete(commands, "init") // fixes only mention these two, as the source of a passphrase or a file
 	delete(commands, "backup")
 	for line, place := range commands {
+		line = sampleVerbs.Replace("^" + line)
 		args := strings.Fields(formatVerb.ReplaceAllString(sampleValues.Replace(line), "web-1"))
 		if args[0] == "--home" {
 			args = args[2:]
