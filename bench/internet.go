@@ -22,20 +22,28 @@ const (
 	farWarmUp    = time.Minute      // between the start of a condition and its first measurement
 	farIdleTime  = 2 * time.Minute  // during which the router counts idle traffic
 	farPause     = 2 * time.Second  // between two events or rotations
-	farSplit     = 2 * time.Minute  // long enough for the failure detector of Serf's profile wan
+	farStagger   = 20 * time.Second // between the start of the clusters for traffic and of the clusters for healing
 	farEvents    = 30
 	farRotations = 5
 )
+
+// farSplits holds the lengths of the splits. Each is long enough for the failure detector of Serf's profile wan. They
+// differ, because Serf tries a failed member only every 30 s.
+var farSplits = []time.Duration{120 * time.Second, 130 * time.Second, 140 * time.Second}
 
 var conditions = []condition{
 	{name: "no loss"}, {name: "5 % loss", loss: 0.05}, {name: "20 % loss", loss: 0.2},
 	{name: "UDP blocked", isUDPBlocked: true}, {name: "one slow host", hasSlowHost: true},
 }
 
-// farRows names the results of measureCondition, in their order.
+// farRows names the results of measureTraffic and measureHealing, in their order.
 var farRows = []string{
-	"idle traffic of a host", "event, median / maximum", "rotations that succeed, median", "false failures", "healing",
+	"idle traffic of a host", "event, median / maximum", "rotations that succeed, median", "false failures",
+	"healing, median / maximum",
 }
+
+// A farMeasurement returns the cells of a cluster under its condition. After an error, it returns the cells so far.
+type farMeasurement func(context.Context, system, *router) (cells []string, err error)
 
 // measureInternet runs this program again in an empty network namespace, where it calls compareFarClusters. So the
 // routers leave the network of this machine unchanged. The programs are secgossip, Serf and an optional former commit.
@@ -57,7 +65,8 @@ func measureInternet(ctx context.Context, programs []*program) error {
 	return command.Run()
 }
 
-// compareFarClusters measures one cluster for each condition and program, all at the same time, and prints a table.
+// compareFarClusters measures all conditions and programs at the same time, and prints a table. The splits get
+// clusters of their own, because they take longer than all other measurements together.
 func compareFarClusters(ctx context.Context, builds []*program, serfBin string) error {
 	if addresses, err := net.InterfaceAddrs(); err != nil || len(addresses) > 0 {
 		return errors.Join(err, errors.New("-far-serf needs an empty network namespace: use -parts internet"))
@@ -70,17 +79,25 @@ func compareFarClusters(ctx context.Context, builds []*program, serfBin string) 
 	}
 	programs := append(builds, serfWith("lan"), serfWith("wan"))
 	results := make([][]string, len(conditions)*len(programs))
-	problems := make([]error, len(results))
+	healings := make([][]string, len(results))
+	problems := make([]error, 2*len(results))
 	var running sync.WaitGroup
 	for i := range results {
+		p, c, second := programs[i%len(programs)], conditions[i/len(programs)], len(results)+i
+		running.Go(func() { results[i], problems[i] = runFarCluster(ctx, p, c, i, measureTraffic) })
 		running.Go(func() {
-			p, c := programs[i%len(programs)], conditions[i/len(programs)]
-			if results[i], problems[i] = runFarCluster(ctx, p, c, i); problems[i] != nil {
-				fmt.Fprintf(os.Stderr, "  %s, %s: %v\n", p.name, c.name, problems[i])
+			if wait(ctx, farStagger) == nil {
+				healings[i], problems[second] = runFarCluster(ctx, p, c, second, measureHealing)
 			}
 		})
 	}
 	running.Wait()
+	for i := range results {
+		for len(results[i]) < len(farRows)-1 {
+			results[i] = append(results[i], "not measured")
+		}
+		results[i] = append(results[i], healings[i]...)
+	}
 	var all table
 	header := []string{"measured", "condition"}
 	for _, p := range programs {
@@ -105,7 +122,14 @@ func compareFarClusters(ctx context.Context, builds []*program, serfBin string) 
 }
 
 // runFarCluster starts a cluster on links without faults, measures it under one condition, and stops it.
-func runFarCluster(ctx context.Context, p *program, c condition, subnet int) (_ []string, err error) {
+func runFarCluster(
+	ctx context.Context, p *program, c condition, subnet int, measure farMeasurement,
+) (_ []string, err error) {
+	defer func() {
+		if err != nil {
+			fmt.Fprintf(os.Stderr, "  %s, %s: %v\n", p.name, c.name, err)
+		}
+	}()
 	r, err := startRouter(ctx, subnet)
 	if err != nil {
 		return nil, err
@@ -125,11 +149,6 @@ func runFarCluster(ctx context.Context, p *program, c condition, subnet int) (_ 
 		return nil, err
 	}
 	fmt.Fprintf(os.Stderr, "measuring %s, %s\n", p.name, c.name)
-	return measureCondition(ctx, s, r, c)
-}
-
-// measureCondition returns one cell for each of farRows. After an error, it returns the cells so far.
-func measureCondition(ctx context.Context, s system, r *router, c condition) (cells []string, err error) {
 	r.condition.Store(&c)
 	if c.hasSlowHost {
 		defer slowDown(ctx, processTree(s.pid(farHosts-1)))()
@@ -137,16 +156,20 @@ func measureCondition(ctx context.Context, s system, r *router, c condition) (ce
 	if err := wait(ctx, farWarmUp); err != nil {
 		return nil, err
 	}
+	return measure(ctx, s, r)
+}
+
+// measureTraffic returns the cells of all rows except the healing.
+func measureTraffic(ctx context.Context, s system, r *router) (cells []string, err error) {
 	events := func(ctx context.Context, s system) (string, error) {
-		if c.hasSlowHost {
+		if r.condition.Load().hasSlowHost {
 			s = otherHosts{s}
 		}
 		return timeFarEvents(ctx, s)
 	}
 	idle := func(ctx context.Context, _ system) (string, error) { return countIdleBytes(ctx, r) }
-	heal := func(ctx context.Context, s system) (string, error) { return timeHealing(ctx, s, r) }
 	for _, measure := range []func(context.Context, system) (string, error){
-		idle, events, timeFarRotations, countFailures, heal,
+		idle, events, timeFarRotations, countFailures,
 	} {
 		cell, err := measure(ctx, s)
 		if err != nil {
@@ -237,25 +260,39 @@ func countFailures(_ context.Context, s system) (string, error) {
 	return strconv.Itoa(count), nil
 }
 
-// timeHealing splits the cluster, and measures the time from the end of the split until all agents see each other.
-func timeHealing(ctx context.Context, s system, r *router) (string, error) {
-	before, err := countFailures(ctx, s)
+// measureHealing splits the cluster several times. It measures the time from the end of each split until all agents
+// see each other. A split counts only if the first agent has noticed it.
+func measureHealing(ctx context.Context, s system, r *router) ([]string, error) {
 	usual := r.condition.Load()
 	split := *usual
 	split.isSplit = true
-	r.condition.Store(&split)
-	if err := errors.Join(err, wait(ctx, farSplit)); err != nil {
-		return "", err
+	var took []time.Duration
+	for _, length := range farSplits {
+		r.condition.Store(&split)
+		if err := wait(ctx, length); err != nil {
+			return nil, err
+		}
+		alive, err := s.alive(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		r.condition.Store(usual)
+		begun := time.Now()
+		limited, cancel := context.WithTimeout(ctx, farPatience)
+		_ = awaitAll(limited, s) // the time shows a timeout
+		cancel()
+		if alive < s.size() {
+			took = append(took, time.Since(begun))
+		}
 	}
-	if after, err := countFailures(ctx, s); err != nil || after == before {
-		return "split not noticed", err
+	if len(took) == 0 {
+		return []string{"split not noticed"}, ctx.Err()
 	}
-	r.condition.Store(usual)
-	begun := time.Now()
-	limited, cancel := context.WithTimeout(ctx, farPatience)
-	defer cancel()
-	_ = awaitAll(limited, s) // the time shows a timeout
-	return waitText(time.Since(begun)), ctx.Err()
+	text := waitText(percentile(took, 50)) + " / " + waitText(slices.Max(took))
+	if len(took) < len(farSplits) {
+		text += fmt.Sprintf(", %d of %d noticed", len(took), len(farSplits))
+	}
+	return []string{text}, ctx.Err()
 }
 
 func waitText(took time.Duration) string {

@@ -78,7 +78,7 @@ func startRouter(ctx context.Context, subnet int) (_ *router, err error) {
 // address returns the address of a port. It is not private, so that secgossip selects its profile internet.
 func (r *router) address(port int) netip.Addr {
 	number := r.subnet*subnetSize + 1 + port
-	address := [][4]byte{{203, 0, 113}, {198, 51, 100}}[number/256]
+	address := [][4]byte{{203, 0, 113}, {198, 51, 100}, {192, 0, 2}}[number/256]
 	address[3] = byte(number)
 	return netip.AddrFrom4(address)
 }
