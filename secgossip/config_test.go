@@ -27,12 +27,12 @@ import (
 )
 
 // memberlist fills its buffer and then prepends a checksum.
-func TestFullestMemberlistPacketFitsADatagram(t *testing.T) {
+func TestFullestMemberlistPacketCanBeForwarded(t *testing.T) {
 	const checksum = 1 + 4 // hasCrcMsg and a CRC-32, in memberlist's net.go
 	for _, p := range Profiles {
 		packet := make([]byte, p.memberlistConfig().UDPBufferSize+checksum)
-		if _, err := (wire.Gossip{Packet: packet}).Append(nil); err != nil {
-			t.Errorf("profile %s: %v", p, err)
+		if size := (wire.Gossip{Packet: packet}).Size(); size > wire.MaxForwardedPayload {
+			t.Errorf("profile %s: %d bytes, want at most %d", p, size, wire.MaxForwardedPayload)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -41,17 +42,10 @@ func ParseProfile(s string) (Profile, error) {
 // ProfileFor returns the default profile for a node with these addresses. That is ProfileInternet if any
 // address is public, and otherwise ProfileLAN.
 func ProfileFor(addrs []netip.Addr) Profile {
-	if slices.ContainsFunc(addrs, isPublic) {
+	if slices.ContainsFunc(addrs, scalar.IsPublicIP) {
 		return ProfileInternet
 	}
 	return ProfileLAN
-}
-
-// carrierNATPrefix is the address range of carrier-grade NAT (RFC 6598).
-var carrierNATPrefix = netip.MustParsePrefix("100.64.0.0/10")
-
-func isPublic(a netip.Addr) bool {
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNATPrefix.Contains(a)
 }
 
 // memberlistConfig returns the memberlist configuration of a profile. It disables memberlist's encryption,
@@ -76,7 +70,7 @@ func (p Profile) memberlistConfig() *memberlist.Config {
 	c.SecretKey, c.Keyring = nil, nil
 	c.EnableCompression = false
 	c.Label = ""
-	// Each memberlist packet must fit in one datagram of the transport. memberlist adds its checksum on top
+	// Each memberlist packet must fit in one forwarded datagram. memberlist adds its checksum on top
 	// of UDPBufferSize.
 	c.UDPBufferSize = wire.MaxGossipPacket - memberlistHeaderSize
 	return c

@@ -638,7 +638,7 @@ func (s *store) packetSummaries() []wire.Summary {
 	from := [8]byte{}
 	for {
 		t := wire.Summary{FirstOrigin: from}
-		n := min(len(order), wire.MaxSummaryEntries)
+		n := min(len(order), wire.MaxForwardedSummaryEntries)
 		// Keep all runs of one node in the same summary.
 		for n < len(order) && order[n-1].Node == order[n].Node {
 			n--

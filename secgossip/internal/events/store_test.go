@@ -235,8 +235,8 @@ func TestSummariesCoverEveryOrigin(t *testing.T) {
 	}
 	tell := func(from, to *store) (items int, lacking bool) {
 		for _, summary := range from.packetSummaries() {
-			if _, err := summary.Append(nil); err != nil {
-				t.Fatal(err)
+			if raw, err := summary.Append(nil); err != nil || len(raw) > wire.MaxForwardedPayload {
+				t.Fatalf("got %d bytes (%v), want a summary that can be forwarded", len(raw), err)
 			}
 			got, lacks := to.eventsLackedBy(summary, maxStoredBytes, 0, now)
 			items, lacking = items+len(got), lacking || lacks

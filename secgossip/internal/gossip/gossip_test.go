@@ -147,6 +147,19 @@ func TestItemsBeyondOneRoundDoNotWaitForTheInterval(t *testing.T) {
 	})
 }
 
+func TestOnlyASingleItemExceedsTheForwardedSize(t *testing.T) {
+	_, events, _ := (&network{members: 1}).spreader()
+	for _, size := range []int{wire.MaxOriginEvent, 570, 570} {
+		events.Spread(make([]byte, size))
+	}
+	events.beginRound(1)
+	for _, want := range []int{wire.MaxPayload, 572, 572} {
+		if payload, _ := events.nextPayload("web-0"); len(payload) != want {
+			t.Errorf("got a packet of %d bytes, want %d", len(payload), want)
+		}
+	}
+}
+
 // A member that joins much later would reject the expired items.
 func TestItemsLeaveTheQueueOfALoneNodeAtTheirDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -210,7 +210,7 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 	for to, line := range r.queues { // in random order
 		for count := 0; len(line) > 0 && count < packetsPerRound && len(out) < maxRelayPacketsPerRound; count++ {
 			var payload []byte // concatenated batches form a valid batch
-			for len(line) > 0 && len(payload)+len(line[0]) <= wire.MaxPayload {
+			for len(line) > 0 && canAppend(payload, line[0]) {
 				payload, line = append(payload, line[0]...), line[1:]
 			}
 			out = append(out, packet{to, payload})

@@ -114,7 +114,7 @@ func TestMemberGetsManyEventsInOrderAndInFewPackets(t *testing.T) {
 		time.Sleep(time.Second)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		each := wire.MaxPayload / (wire.LengthSize + 101)
+		each := wire.MaxForwardedPayload / (wire.LengthSize + 101)
 		if n.eventCounts["web-0001"] != MaxQueued || len(n.sentTypes) > MaxQueued/each+1 || r.Len() != 0 {
 			t.Errorf("it got %d of %d events in %d packets", n.eventCounts["web-0001"], MaxQueued, len(n.sentTypes))
 		}

@@ -3,6 +3,8 @@ package members
 import (
 	"net/netip"
 	"slices"
+
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 // sitePrefixBits is the length of the IPv6 prefix that a home or a cloud network usually gets.
@@ -26,14 +28,10 @@ func listedEndpoint(inUse netip.AddrPort, advertised, own []netip.AddrPort) neti
 		return slices.ContainsFunc(own, func(e netip.AddrPort) bool { return site.Contains(e.Addr()) })
 	})
 	for _, endpoint := range advertised {
-		isPrivate := endpoint.Addr().IsPrivate() || carrierPrefix.Contains(endpoint.Addr())
 		// Many hosts have the same address on a local bridge, such as Docker's.
-		if hasFamily(endpoint) && (isSameSite || !isPrivate) && !slices.Contains(own, endpoint) {
+		if hasFamily(endpoint) && (isSameSite || scalar.IsPublicIP(endpoint.Addr())) && !slices.Contains(own, endpoint) {
 			return endpoint
 		}
 	}
 	return inUse
 }
-
-// carrierPrefix contains the addresses behind a provider's NAT (RFC 6598).
-var carrierPrefix = netip.MustParsePrefix("100.64.0.0/10")

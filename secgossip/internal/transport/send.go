@@ -67,23 +67,26 @@ func wrapWriteError(err error) error {
 	return &net.OpError{Op: "write", Net: "udp", Err: err}
 }
 
-// packGossip returns a gossip payload with the packet and as much evidence as fits. The remaining evidence is
-// returned in ahead, as payloads that must be sent first.
+// packGossip returns a gossip payload with the packet and the last items of evidence that fit. The earlier items are
+// returned in ahead, as payloads that must be sent first. So no claim arrives before the record of its signer.
 func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byte, err error) {
 	gossip := wire.Gossip{Packet: packet}
-	n := countFitting(evidence, wire.MaxPayload-gossip.Size())
-	gossip.Evidence = evidence[:n]
+	first, room := 0, wire.MaxForwardedPayload-gossip.Size()
+	for first+wire.CountFitting(evidence[first:], room) < len(evidence) {
+		first++
+	}
+	gossip.Evidence = evidence[first:]
 	if payload, err = gossip.Append(nil); err != nil {
 		return nil, nil, err
 	}
-	ahead, err = packRecords(evidence[n:])
+	ahead, err = packRecords(evidence[:first])
 	return payload, ahead, err
 }
 
 // packRecords packs records and claims into as few payloads as possible, in their order.
 func packRecords(records [][]byte) (payloads [][]byte, err error) {
 	for len(records) > 0 {
-		n := max(1, countFitting(records, wire.MaxPayload)) // a single record always fits
+		n := max(1, wire.CountFitting(records, wire.MaxForwardedPayload)) // a single record always fits
 		payload, err := wire.BatchRecords.Append(nil, records[:n])
 		if err != nil {
 			return nil, err
@@ -103,19 +106,6 @@ func (t *Transport) SendRecords(to *guard.Peer, records ...[]byte) {
 	for _, payload := range payloads {
 		_ = t.Send(to, wire.PacketRecords, payload)
 	}
-}
-
-// countFitting returns how many of the first items fit into room bytes of one datagram.
-func countFitting(items [][]byte, room int) int {
-	n := 0
-	for n < min(len(items), wire.MaxPacketItems) {
-		room -= wire.LengthSize + len(items[n])
-		if room < 0 {
-			break
-		}
-		n++
-	}
-	return n
 }
 
 // Send seals a payload and sends it to a peer by UDP. If UDP to the peer is blocked, Send queues the payload

@@ -79,12 +79,17 @@ func TestPackKeepsAllEvidenceInOrder(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%d records of %d bytes: %v", count, size, err)
 			}
+			for _, sent := range append(ahead, payload) {
+				if len(sent) > wire.MaxForwardedPayload {
+					t.Errorf("%d records of %d bytes: %d bytes, want a packet that members forward", count, size, len(sent))
+				}
+			}
 			var got [][]byte
 			gossip := must(wire.ParseGossip(payload))(t)
 			for _, records := range ahead {
 				got = append(got, must(wire.BatchRecords.Parse(records))(t)...)
 			}
-			got = append(append([][]byte{}, gossip.Evidence...), got...)
+			got = append(got, gossip.Evidence...)
 			if !bytes.Equal(bytes.Join(got, nil), bytes.Join(evidence, nil)) || !bytes.Equal(gossip.Packet, packet) {
 				t.Fatalf("%d records of %d bytes: other evidence came out", count, size)
 			}

@@ -112,3 +112,16 @@ func (b Batch) Parse(body []byte) ([][]byte, error) {
 	}
 	return items, nil
 }
+
+// CountFitting returns how many of the first items fit into room bytes of one datagram.
+func CountFitting(items [][]byte, room int) int {
+	n := 0
+	for n < min(len(items), MaxPacketItems) {
+		room -= LengthSize + len(items[n])
+		if room < 0 {
+			break
+		}
+		n++
+	}
+	return n
+}

@@ -61,7 +61,7 @@ type SignedHealthReport struct {
 }
 
 // SignHealthReport signs r with the node's key, for one cluster. It omits problems from the end of the list
-// until the report fits into MaxHealthReport. OmittedCount excludes advice, because receivers show that count
+// until the report fits into a forwarded packet. OmittedCount excludes advice, because receivers show that count
 // as a warning.
 func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]byte, error) {
 	for {
@@ -69,7 +69,7 @@ func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]by
 			return nil, fmt.Errorf("health report: %w", err)
 		}
 		raw, err := cose.SignBody(key, cose.Context(healthLabel, cluster), r.toBody())
-		if err != nil || len(raw) <= MaxHealthReport {
+		if err != nil || LengthSize+len(raw) <= MaxForwardedPayload {
 			return raw, err
 		}
 		last := len(r.Problems) - 1 // a report without problems always fits

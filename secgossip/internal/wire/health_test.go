@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,6 +35,17 @@ func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 	}
 	if _, err := BatchHealth.Append(nil, [][]byte{raw}); err != nil {
 		t.Errorf("the report does not fit a packet: %v", err)
+	}
+}
+
+func TestSignedHealthReportCanBeForwarded(t *testing.T) {
+	for length := 100; length < 250; length += 5 {
+		r := testHealthReport()
+		r.Problems = slices.Repeat([]HealthProblem{{Description: strings.Repeat("x", length), Severity: 2}}, 12)
+		raw, err := SignHealthReport(testKey(1), testCluster, r)
+		if size := LengthSize + len(raw); err != nil || size > MaxForwardedPayload {
+			t.Errorf("texts of %d bytes: got %d bytes (%v), want at most %d", length, size, err, MaxForwardedPayload)
+		}
 	}
 }
 

@@ -32,9 +32,9 @@ const (
 	// collide once in 2^48 / 2^23 = 2^25 epochs. Package seal handles such collisions.
 	HintSize = 6
 
-	// MaxGossipPacket is the maximum size of a memberlist packet without evidence. The count of evidence
-	// takes one byte.
-	MaxGossipPacket = MaxPayload - 1
+	// MaxGossipPacket is the maximum size of a memberlist packet that a node sends. With the count of evidence, which
+	// takes one byte, the packet can be forwarded.
+	MaxGossipPacket = MaxForwardedPayload - 1
 
 	// MaxCounter is the largest counter that fits into the 40 bits of a header. Package seal stops much
 	// earlier, at StopAfter.
@@ -91,7 +91,8 @@ const (
 	// of DatagramStep up to 1182 - 8 = 1174.
 	MaxForwardedDatagram = 1152
 
-	// MaxForwardedPayload is the maximum payload of a forwarded datagram: 1152 - 16 - 2 - 16 = 1118.
+	// MaxForwardedPayload is the maximum payload of a forwarded datagram: 1152 - 16 - 2 - 16 = 1118. Senders
+	// fill packets only up to this size. A larger item travels alone.
 	MaxForwardedPayload = MaxForwardedDatagram - HeaderSize - LengthSize - TagSize
 
 	// PartsRequestSize is the size of a PartsRequest: 32 + 2 + 2 bytes.
@@ -127,6 +128,9 @@ const (
 	// is the number of entries that fit into a packet after the range: (1182 - 16) / 24 = 48.
 	SummaryEntrySize  = 8 + 4 + 4 + 8
 	MaxSummaryEntries = (MaxPayload - 16) / SummaryEntrySize
+
+	// MaxForwardedSummaryEntries is the number of entries that a node puts into one packet: (1118 - 16) / 24 = 45.
+	MaxForwardedSummaryEntries = (MaxForwardedPayload - 16) / SummaryEntrySize
 
 	// MaxFullSummaryEntries is the maximum number of entries of a summary on a stream. It allows eight runs
 	// of each node, in 786,432 bytes.
@@ -211,8 +215,8 @@ const (
 	// = 171.
 	MaxLeaveMessage = 171
 
-	// MaxHealthReport is the maximum size of a signed health report. 211 bytes of overhead leave 969, enough
-	// for five problems with their next steps.
+	// MaxHealthReport is the maximum size of a signed health report that a node accepts. A node signs at most 1,116
+	// bytes, which can be forwarded. 211 bytes of overhead leave 905, enough for four problems with their next steps.
 	MaxHealthReport = MaxPayload - LengthSize
 
 	// MaxValues is the maximum number of names that a host stores values for. Keepers accept 64 names with a text, and
