@@ -31,8 +31,17 @@ func (t *Transport) ReportAck(name pki.Name) {
 	}
 }
 
-// handshakeTimes holds the duration of the last TLS handshake with each of the two members that were dialled last. The
-// periodic push/pull keeps it current. An outage does not change it, because no connection opens then.
+const (
+	// slowHandshakeLifetime limits how long a slow handshake prevents TCP pings. The next ping measures a new handshake.
+	slowHandshakeLifetime = 30 * time.Second
+
+	// quickHandshakeLifetime is how long a quick handshake shows that the hosts have enough CPU time. It exceeds the
+	// longest time between two TCP pings of the profiles lan and internet.
+	quickHandshakeLifetime = 10 * time.Second
+)
+
+// handshakeTimes holds the duration of the last TLS handshake with each of the two members that were dialled last. An
+// outage does not change it, because no connection opens then.
 type handshakeTimes struct {
 	mu             sync.Mutex
 	last, previous handshakeTime
@@ -41,6 +50,11 @@ type handshakeTimes struct {
 type handshakeTime struct {
 	member   pki.Name
 	duration time.Duration
+	endedAt  time.Time
+}
+
+func (h handshakeTime) isSlow(limit time.Duration) bool {
+	return h.duration > limit && time.Since(h.endedAt) < slowHandshakeLifetime
 }
 
 // record stores the duration of a handshake that has succeeded or failed.
@@ -50,15 +64,22 @@ func (h *handshakeTimes) record(member pki.Name, duration time.Duration) {
 	if member != h.last.member {
 		h.previous = h.last
 	}
-	h.last = handshakeTime{member, duration}
+	h.last = handshakeTime{member, duration, time.Now()}
 }
 
-// findSlow reports whether the handshake with a member has exceeded limit. If both handshakes have, this host is
+// hasQuickHandshake reports whether the last handshake is recent, and took less time than a challenge may take.
+func (h *handshakeTimes) hasQuickHandshake() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last.duration < challengeInterval && time.Since(h.last.endedAt) < quickHandshakeLifetime
+}
+
+// findSlow reports whether a recent handshake with a member has exceeded limit. If both handshakes have, this host is
 // probably slow itself.
 func (h *handshakeTimes) findSlow(member pki.Name, limit time.Duration) (isMemberSlow, isHostSlow bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	isLastSlow, isPreviousSlow := h.last.duration > limit, h.previous.duration > limit
+	isLastSlow, isPreviousSlow := h.last.isSlow(limit), h.previous.isSlow(limit)
 	isMemberSlow = isLastSlow && member == h.last.member || isPreviousSlow && member == h.previous.member
 	return isMemberSlow, isLastSlow && isPreviousSlow
 }

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
@@ -39,6 +40,19 @@ func TestLostProbeTriggersAPathCheck(t *testing.T) {
 		_, atB := exchangePackets(a, b, 40)
 		if atB != 40 || a.PeerStatus(a.peerOf(b)).Route == wire.RouteTCP || a.countLogLines("\n") != 2 {
 			t.Errorf("%d of 40 packets arrived, and a logged\n%s", atB, a.log.String())
+		}
+	})
+}
+
+// An idle node may not dial for minutes, so it cannot wait for a newer handshake.
+func TestSlowHandshakeStopsPingsFor30Seconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var times handshakeTimes
+		times.record("a", time.Minute)
+		times.record("b", time.Minute)
+		time.Sleep(30 * time.Second)
+		if isMemberSlow, isHostSlow := times.findSlow("a", time.Second); isMemberSlow || isHostSlow {
+			t.Errorf("the member is slow: %t, and the host: %t; want neither", isMemberSlow, isHostSlow)
 		}
 	})
 }

@@ -55,7 +55,7 @@ func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 	one := netip.MustParseAddrPort("192.0.2.1:1")
 	var p path
 	p.useForPacket(now)
-	for i := range byte(10) {
+	for i := range byte(pathTries) {
 		if due, _ := p.isChallengeDue(now, true); !due {
 			t.Fatalf("challenge %d is not due", i)
 		}
@@ -71,8 +71,22 @@ func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 	if p.useForPacket(now) {
 		t.Error("blocked")
 	}
-	if _, _, ok := p.recordResponse([8]byte{4}); !ok || !p.isWorking() {
+	if _, _, ok := p.recordResponse([8]byte{0}); !ok || !p.isWorking() {
 		t.Error("a late answer does not count")
+	}
+}
+
+func TestStarvedHostDelaysACheckForALimitedTime(t *testing.T) {
+	begin := time.Unix(1_800_000_000, 0)
+	var p path
+	now := begin
+	for ; !p.useForPacket(now) && now.Sub(begin) < time.Hour; now = now.Add(challengeInterval) {
+		if due, _ := p.isChallengeDue(now, true); due {
+			p.nextChallenge(now, [8]byte{}, []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:1")})
+		}
+	}
+	if took := now.Sub(begin); took > 37*time.Second {
+		t.Errorf("the path is blocked after %v, want at most 30 s more than the usual 7 s", took)
 	}
 }
 
