@@ -67,6 +67,7 @@ func (n *Node) runParts() error {
 		func(ctx context.Context) { n.gossip.Run(ctx, n.members, n.transport) },
 		n.failureReports.Run,
 		n.spreadRootChanges,
+		func(ctx context.Context) { n.detector.RunPushPulls(ctx, n.isUnsettled) },
 		n.rejoin.Run,
 		n.members.Run,
 		n.members.FetchTags,
@@ -84,6 +85,13 @@ func (n *Node) runParts() error {
 	}
 	n.tasks.Go(n.rotator.RunKeeperTasks)
 	return nil
+}
+
+// isUnsettled reports whether the last view differed, or a change of the gossip key or the root key is unfinished.
+// Views do not show that this node has missed the end of such a change.
+func (n *Node) isUnsettled() bool {
+	state := n.ledger.State()
+	return n.views.IsDifferent() || state.LowestEpoch != state.HighestEpoch || n.config.Trust.IsRootChanging()
 }
 
 // saveFiles writes changed state and repeats failed writes, until ctx ends.

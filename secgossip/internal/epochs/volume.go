@@ -35,8 +35,7 @@ const (
 
 	// The acting keeper syncs with members whose last sync is older than staleSyncAge, with syncsPerRound
 	// members every KeeperCheckInterval. That covers 1,920 members in staleSyncAge, and the maximum of 4,096 in about
-	// twice that time. Small clusters do not need this, because memberlist syncs each node with a peer twice
-	// a minute.
+	// twice that time.
 	staleSyncAge  = 10 * time.Minute
 	syncsPerRound = syncWorkers
 )
