@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
@@ -57,7 +58,7 @@ func (e *env) completeRevocable() cobra.CompletionFunc {
 }
 
 var unevictedStatuses = slices.DeleteFunc(slices.Clone(cluster.Statuses), func(status string) bool {
-	return status == "evicted"
+	return status == string(secgossip.StatusEvicted)
 })
 
 // completeNodeFlag completes the value of a flag with member names.

@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 func newForceLeaveCmd(e *env) *cobra.Command {
@@ -27,7 +28,7 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 			})
 		},
 	}
-	cmd.ValidArgsFunction = e.completeMembers(1, "failed", "left")
+	cmd.ValidArgsFunction = e.completeMembers(1, string(secgossip.StatusFailed), string(secgossip.StatusLeft))
 	cmd.Flags().BoolVar(&prune, "prune", false, "remove the member from the list at once")
 	return cmd
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 func newLeaveCmd(e *env) *cobra.Command {
@@ -56,7 +57,7 @@ func listMembersIfCutOff(ctx context.Context, s *session.Session) (failed []stri
 	}
 	live := 0
 	for _, m := range fetchMembers(ctx, s) {
-		if m.GetStatus() == "failed" {
+		if m.GetStatus() == string(secgossip.StatusFailed) {
 			failed = append(failed, term.SafeText(m.GetName()))
 		} else if cluster.IsLive(m.GetStatus()) {
 			live++

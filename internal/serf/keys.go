@@ -6,6 +6,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Keys is Serf's response to a key operation.
@@ -29,7 +30,7 @@ func (a Agent) Keys(ctx context.Context) (Keys, error) {
 		keys.Keys[epoch.GetFingerprint()] = int(epoch.GetHeldBy())
 	}
 	for _, node := range answer.GetNodes() {
-		if toSerfStatus(node.GetStatus()) == "alive" {
+		if toSerfStatus(node.GetStatus()) == string(secgossip.StatusAlive) {
 			keys.NumNodes++
 		}
 	}

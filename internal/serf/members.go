@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Member is a member of the cluster.
@@ -99,11 +100,11 @@ func toSerfMembers(members []*secgossipv1.Member) []Member {
 
 // toSerfStatus converts a member status to the closest status in Serf.
 func toSerfStatus(status string) string {
-	switch status {
-	case "suspect":
-		return "alive"
-	case "evicted":
-		return "failed"
+	switch secgossip.Status(status) {
+	case secgossip.StatusSuspect:
+		return string(secgossip.StatusAlive)
+	case secgossip.StatusEvicted:
+		return string(secgossip.StatusFailed)
 	}
 	return status
 }

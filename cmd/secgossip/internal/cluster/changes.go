@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // ListChanges returns the recent past of the cluster, newest first. It combines the histories that the hosts keep for
@@ -103,11 +104,11 @@ func PresenceOf(m WatchedMember) activity.Presence {
 	switch {
 	case IsLive(m.Status):
 		p.State = activity.Done
-	case m.Status == "evicted":
+	case m.Status == string(secgossip.StatusEvicted):
 		p.State = activity.Evicted
 	case !m.IsExpected():
 		p.State = activity.Gone
-	case m.Status == "failed":
+	case m.Status == string(secgossip.StatusFailed):
 		p.State = activity.Failed
 	}
 	return p

@@ -26,7 +26,7 @@ func keeperAdvice(members []*secgossipv1.Member) []doctor.Finding {
 	var keepers []string
 	hosts := 0
 	for _, m := range members {
-		if m.GetStatus() == "left" || m.GetStatus() == "evicted" {
+		if MemberOf(m).IsGone() {
 			continue
 		}
 		hosts++

@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Member is one member in the JSON output of `members`.
@@ -43,10 +44,14 @@ func (m Member) Address() string {
 }
 
 // IsGone reports whether a member has left or was evicted.
-func (m Member) IsGone() bool { return m.Status == "left" || m.Status == "evicted" }
+func (m Member) IsGone() bool {
+	return m.Status == string(secgossip.StatusLeft) || m.Status == string(secgossip.StatusEvicted)
+}
 
 // IsExpected reports whether a member still belongs to the cluster, even if it has failed or is restarting.
-func (m Member) IsExpected() bool { return !m.IsGone() || m.Status == "left" && m.State == "away" }
+func (m Member) IsExpected() bool {
+	return !m.IsGone() || m.State == string(secgossip.StateAway)
+}
 
 // MemberOf converts a member of the API.
 func MemberOf(m *secgossipv1.Member) Member {
@@ -68,27 +73,25 @@ func sinceText(m *secgossipv1.Member) string {
 
 // StatusText returns a member's status, plus its state if that adds information: "left (expected back)".
 func StatusText(v Member) string {
-	switch v.State {
-	case "away":
-		if v.Status == "failed" {
+	switch secgossip.State(v.State) {
+	case secgossip.StateAway:
+		if v.Status == string(secgossip.StatusFailed) {
 			return term.SafeText(v.Status) + " (did not come back from a restart)"
 		}
 		return term.SafeText(v.Status) + " (expected back)"
-	case "vanished":
+	case secgossip.StateVanished:
 		return term.SafeText(v.Status) + " (vanished)"
-	case "unseen":
+	case secgossip.StateUnseen:
 		return term.SafeText(v.Status) + " (not seen since this agent started)"
 	}
 	return term.SafeText(v.Status)
 }
 
 // Statuses lists every possible status of a member.
-var Statuses = []string{"alive", "suspect", "failed", "leaving", "left", "evicted"}
+var Statuses = lists.Convert(secgossip.Statuses, func(s secgossip.Status) string { return string(s) })
 
 // IsLive reports whether a member with this status still takes part in gossip.
-func IsLive(status string) bool {
-	return status == "alive" || status == "suspect" || status == "leaving"
-}
+func IsLive(status string) bool { return secgossip.Status(status).IsLive() }
 
 // OrEmpty returns tags, or an empty map for nil, so that JSON shows {}.
 func OrEmpty(tags map[string]string) map[string]string {

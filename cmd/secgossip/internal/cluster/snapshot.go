@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Snapshot is the state of the cluster as one agent sees it.
@@ -78,7 +79,10 @@ type WatchedMember struct {
 }
 
 // statusOrder is the sort key for each member status. Members that need attention come first.
-var statusOrder = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
+var statusOrder = map[string]int{
+	string(secgossip.StatusFailed): -3, string(secgossip.StatusSuspect): -2, string(secgossip.StatusLeaving): -1,
+	string(secgossip.StatusAlive): 0, string(secgossip.StatusLeft): 1, string(secgossip.StatusEvicted): 2,
+}
 
 func buildWatchedMembers(members []*secgossipv1.Member, self string) []WatchedMember {
 	out := make([]WatchedMember, len(members))

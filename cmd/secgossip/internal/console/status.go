@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // membersText formats the number of members for each status. It omits the short-lived statuses suspect and
@@ -19,7 +20,8 @@ import (
 func membersText(count map[string]int) string {
 	var parts []string
 	for _, status := range cluster.Statuses {
-		if n := count[status]; n > 0 || status != "suspect" && status != "leaving" {
+		if n := count[status]; n > 0 ||
+			status != string(secgossip.StatusSuspect) && status != string(secgossip.StatusLeaving) {
 			parts = append(parts, fmt.Sprintf("%d %s", n, status))
 		}
 	}

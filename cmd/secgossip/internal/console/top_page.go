@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // TopPage renders one screen of `top`.
@@ -160,11 +161,12 @@ func (p TopPage) memberLines(height int) []string {
 	})...)
 	for _, m := range shown {
 		status := m.Status
-		if m.State == "away" && status == "left" {
+		if m.State == string(secgossip.StateAway) && status == string(secgossip.StatusLeft) {
 			status = m.State // the member is expected to return
 		}
 		since, err := time.Parse(time.RFC3339, m.ChangedAt)
-		if err == nil && !cluster.IsLive(m.Status) && m.Status != "evicted" { // an eviction does not set this time
+		// An eviction does not set this time.
+		if err == nil && !cluster.IsLive(m.Status) && m.Status != string(secgossip.StatusEvicted) {
 			status += " for " + roundAge(p.Now.Sub(since))
 		}
 		if m.IsFlapping {

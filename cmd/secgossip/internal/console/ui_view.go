@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // maxPageRuns limits the runs of successful events in one view, so that the view of a large cluster stays small.
@@ -75,7 +76,7 @@ func pageHostOf(m cluster.WatchedMember) ui.Host {
 		Path: m.Path, RTT: m.RTT, Tags: make(map[string]string), Version: term.SafeText(m.Release), Epoch: m.Epoch,
 		Key: m.PrincipalKey, IsOverdue: m.IsOverdue,
 	}
-	if m.Status != "evicted" { // an eviction does not set the time of a member
+	if m.Status != string(secgossip.StatusEvicted) { // an eviction does not set the time of a member
 		host.Since = cluster.PresenceOf(m).Time
 	}
 	if m.Addr != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // LastList is the trust list that the successor of a stolen root key signs.
@@ -115,7 +116,8 @@ func (l LastList) findRemainders(
 		others = append(others, "another trust list")
 	}
 	for _, m := range members {
-		if m.GetStatus() == "alive" && l.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil {
+		if m.GetStatus() == string(secgossip.StatusAlive) &&
+			l.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil {
 			others = append(others, "node "+m.GetName())
 		}
 	}
