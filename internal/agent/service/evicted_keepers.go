@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -16,8 +17,9 @@ import (
 // listEvictedIssuers returns the issuing keys of evicted keepers whose clients may still be valid.
 func (s *service) listEvictedIssuers(now time.Time) []pki.Description {
 	return slices.DeleteFunc(s.Trust.Authorities(), func(key pki.Description) bool {
+		keeper := pki.Issuance{Kind: pki.KindNode, Name: key.Name, NotBefore: key.NotBefore}
 		return key.Class != "issuer" || now.After(key.NotAfter) || s.Trust.HasEnded(key.Key) ||
-			s.Trust.CheckRevoked(pki.KindNode, key.Name, nil, key.NotBefore) == nil
+			!errors.Is(s.Trust.CheckIssuance(keeper), pki.ErrRevoked)
 	})
 }
 
