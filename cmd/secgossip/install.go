@@ -80,9 +80,6 @@ func (e *env) installOnHosts(ctx context.Context, hosts []string, packages insta
 		} else {
 			e.printText("%s: %s %s (%s)", host, r.Outcome, r.Version, r.Form)
 		}
-		if r.IsAlone {
-			e.warn("the agent on {} meets no member; run {} there", host, problem.OnOther("secgossip doctor"))
-		}
 	}
 	return e.printJSON(view)
 }

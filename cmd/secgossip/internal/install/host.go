@@ -49,7 +49,7 @@ type facts struct {
 	isIncomplete      bool   // dpkg was interrupted
 	version           string // of the installed program
 	installedHash     string
-	localHash         string // of /usr/local/bin/secgossip, which overrides a deb or rpm
+	localHash         string // of /usr/local/bin/secgossip, if that file overrides a deb or rpm
 
 	state          string // ActiveState of the service, or "manual"; empty without an agent
 	hasJob         bool   // systemd starts or stops the service
@@ -111,7 +111,8 @@ func (h Host) readStep(action string) (map[string]string, error) {
 		fact, isFact := strings.CutPrefix(line, "fact ")
 		switch key, value, _ := strings.Cut(fact, " "); {
 		case !isFact:
-			messages = append(messages[max(0, len(messages)+1-shownLines):], fmt.Sprintf("%.500s", line))
+			message := fmt.Sprintf("%.500s", strings.TrimSpace(line))
+			messages = append(messages[max(0, len(messages)+1-shownLines):], message)
 		case key == "done":
 			return got, nil
 		case key == "failed":

@@ -23,7 +23,7 @@ describe() {
 	fi
 	echo "fact version $("$program" --json version 2>/dev/null | tr -d '\n')"
 	echo "fact installed $(hash_file "$program")"
-	echo "fact local $(hash_file /usr/local/bin/secgossip)"
+	[ /usr/local/bin/secgossip -ef "$program" ] || echo "fact local $(hash_file /usr/local/bin/secgossip)"
 	describe_agent
 }
 

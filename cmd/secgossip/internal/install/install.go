@@ -44,7 +44,6 @@ type Result struct {
 	Form    string // deb, rpm or tar
 	Version string
 	From    string // the former version, as the untrusted host reports it
-	IsAlone bool   // the agent runs, and meets none of its members
 }
 
 // Install gives the host the program of its package. If an agent ran, Install waits until that program runs and meets
@@ -69,13 +68,15 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 	result.From = fmt.Sprintf("%.64s", cmp.Or(before.runningVersion, before.version, "an unknown version"))
 	isInstalled := p.hasProgram(before.installedHash) && !before.isIncomplete && before.form != ""
 	switch {
-	case p.form != "tar" && before.localHash != "" && before.localHash != before.installedHash &&
-		!p.hasProgram(before.localHash):
+	case before.localHash != "" && !p.hasProgram(before.localHash):
 		return Result{}, problem.New(
 			errors.New("/usr/local/bin/secgossip is another program, and would run instead of the package's program"),
 			"nothing was changed there; remove that file, and repeat the command")
 	case isInstalled && (before.state == "" || p.hasProgram(before.runningHash) && !before.hasJob):
-		return Result{Outcome: Unchanged, Form: p.form, Version: p.version, IsAlone: before.isAlone()}, nil
+		if before.state != "manual" { // a repeated line must not pass an agent that has failed the check
+			err = h.awaitAgent(ctx, p, facts{state: before.state}, startTimeout+timeout)
+		}
+		return Result{Outcome: Unchanged, Form: p.form, Version: p.version}, err
 	case before.installedHash == "" && before.state == "":
 		result.Outcome, result.From = Installed, ""
 	case compareVersions(before.version, p.version) > 0 && !packages.isNamed:
@@ -93,9 +94,7 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 	if err != nil {
 		return Result{}, err
 	}
-	after, err := h.awaitAgent(ctx, p, before, startTimeout+timeout)
-	result.IsAlone = after.isAlone()
-	return result, err
+	return result, h.awaitAgent(ctx, p, before, startTimeout+timeout)
 }
 
 // installPackage transfers and installs a package. The host then begins to restart a running service.
@@ -108,20 +107,20 @@ func (h Host) installPackage(p contents) error {
 	return err
 }
 
-// awaitAgent waits until checkHost accepts the host, and returns the last facts.
-func (h Host) awaitAgent(ctx context.Context, p contents, before facts, limit time.Duration) (facts, error) {
+// awaitAgent waits until checkHost accepts the host.
+func (h Host) awaitAgent(ctx context.Context, p contents, before facts, limit time.Duration) error {
 	stopDeadline, deadline := time.Now().Add(stopTimeout), time.Now().Add(limit)
 	for {
 		after, err := h.describe()
 		if err != nil {
-			return after, err
+			return err
 		}
 		if after.state == "deactivating" && time.Now().Before(stopDeadline) {
 			deadline = time.Now().Add(limit)
 		}
 		isFinal, err := checkHost(p, before, after)
 		if isFinal || time.Now().After(deadline) || !retry.Sleep(ctx, pollInterval) {
-			return after, err
+			return err
 		}
 		h.ShowProgress("waiting for the agent and its members", false)
 	}
@@ -148,12 +147,16 @@ func checkHost(p contents, before, after facts) (isFinal bool, err error) {
 			"{} on that host shows the cause. To go back, install the file of the former package",
 			problem.OnOther("journalctl -u secgossip"))
 	case len(missing) > 0:
-		return false, problem.New(
-			fmt.Errorf("%w: version %s runs, but does not meet %.64q", session.ErrNotReached, p.version,
-				missing[:min(len(missing), 10)]),
-			"run {} on that host before you upgrade further hosts", problem.OnOther("secgossip doctor"))
+		return false, newMembersError(p, fmt.Sprintf("does not meet %.64q", missing[:min(len(missing), 10)]))
+	case after.isAlone() && !before.isAlone():
+		return false, newMembersError(p, "meets no member")
 	}
 	return true, nil
+}
+
+func newMembersError(p contents, fact string) error {
+	return problem.New(fmt.Errorf("%w: version %s runs, but %s", session.ErrNotReached, p.version, fact),
+		"run {} on that host before you upgrade further hosts", problem.OnOther("secgossip doctor"))
 }
 
 // listMissingMembers returns the members that were alive before, and that neither are alive nor have left since.

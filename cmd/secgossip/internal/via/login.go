@@ -98,7 +98,7 @@ func explainLogin(destination string, t target, exitCode int) error {
 	fail := func(fact, hint string, args ...any) error {
 		return problem.New(errors.New(fact), "nothing was changed; "+hint, args...)
 	}
-	install := problem.Do("secgossip install PACKAGES --via {}", destination)
+	install := problem.Here("secgossip install PACKAGES --via {1}", destination)
 	switch exitCode {
 	case exitSSHFails, exitBySignal:
 		return fail("ssh cannot log in to "+destination, "make {} work, and repeat the command", t.formatLogin())

@@ -153,5 +153,5 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 
 	f.tar.Write("etc/systemd/system/secgossip.service.d/alone.conf", "[Service]\nPrivateNetwork=yes\n", 0o644)
 	f.run(5, upgrade+tarLogin+" --timeout 1ms", `does not meet .*web-1`)
-	f.run(0, upgrade+tarLogin, "unchanged", "meets no member")
+	f.run(5, upgrade+tarLogin+" --timeout 1ms", "meets no member")
 }
