@@ -55,9 +55,10 @@ func TestHostIsDoneOnlyWithTheNewProgramAndItsMembers(t *testing.T) {
 		isFinal, isDone bool
 	}{
 		{"all is well", func(*facts) {}, true, true},
-		{"a member has stopped", func(f *facts) { f.members["peer"] = "away" }, true, true},
-		{"a member is unseen", func(f *facts) { f.members["peer"] = "unseen" }, false, false},
-		{"a member is unknown", func(f *facts) { delete(f.members, "peer") }, false, false},
+		{"a member has stopped", func(f *facts) { f.members["peer"], f.members["off"] = "away", "alive" }, true, true},
+		{"no member is left", func(f *facts) { f.members["peer"] = "away" }, false, false},
+		{"a member is unseen", func(f *facts) { f.members["peer"], f.members["off"] = "unseen", "alive" }, false, false},
+		{"a member is unknown", func(f *facts) { f.members = map[string]string{"self": "alive", "off": "alive"} }, false, false},
 		{"the agent has ended", func(f *facts) { f.runningHash = "" }, false, false},
 		{"the old agent stops", func(f *facts) { f.runningHash, f.hasJob = "old", true }, false, false},
 		{"the old agent stays", func(f *facts) { f.runningHash = "old" }, true, false},
