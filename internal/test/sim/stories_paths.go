@@ -1,0 +1,46 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"time"
+)
+
+// blockUDPOfPausedHost blocks the UDP of a throttled host, which freezes for 2 s in every 20 s. The host must still
+// switch to TCP in time.
+func (s *step) blockUDPOfPausedHost() {
+	s.foundCluster(plainTraits(4, 1))
+	h := s.members[3]
+	time.Sleep(saveTime)
+	defer s.beginPeriod(paused, h).endPeriod()
+	defer s.beginPeriod(impaired, h).endPeriod()
+	h.lacksUDP = true
+	s.applyNetworkRules()
+	var pausedAt time.Time
+	s.awaitPromise("the cluster heals in time", 40*time.Second, func() error {
+		if time.Since(pausedAt) >= 20*time.Second {
+			pausedAt = time.Now()
+			h.Pause(2 * time.Second)
+		}
+		return s.verifyTCPPaths(h)
+	})
+	h.lacksUDP = false
+	s.applyNetworkRules()
+}
+
+// verifyTCPPaths returns an error unless a host lists all other members as alive, and reaches them by TCP.
+func (w *world) verifyTCPPaths(at *host) error {
+	var report struct {
+		Members []struct{ Name, Status, Path string }
+	}
+	if r := w.askAgent(at, "members", "--detailed"); !r.decodeJSON(&report) {
+		return fmt.Errorf("members at %s: %v", at.name, r)
+	}
+	for _, m := range report.Members {
+		if m.Name != at.name && (m.Status != "alive" || m.Path != "stream") {
+			return fmt.Errorf("%s lists %+v, want a live member with the path stream", at.name, m)
+		}
+	}
+	return nil
+}
