@@ -55,8 +55,9 @@ FORMER := 2c3b2baf
 
 .PHONY: upgrades
 upgrades: ## `secgossip install` upgrades the last release, also after faults; needs root
-	rm -rf bin/_former && mkdir -p bin/_former && git archive $(FORMER) | tar -xf - -C bin/_former
-	$(MAKE) --no-print-directory -C bin/_former package ARCHITECTURES=$(OWN) CLIENTS= VERSION=0.0.1
+	@set -e; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(FORMER) | tar -xf - -C "$$source"; \
+	$(MAKE) --no-print-directory -C "$$source" package ARCHITECTURES=$(OWN) CLIENTS= VERSION=0.0.1; \
+	mkdir -p bin; rm -rf bin/former; mv "$$source/bin/packages" bin/former
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
-	$(GO) test -count 1 -run Upgrade $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages \
-		-former $(CURDIR)/bin/_former/bin/packages
+	$(TEST) -count 1 -run Upgrade $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages \
+		-former $(CURDIR)/bin/former
