@@ -23,6 +23,7 @@ import (
 	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Members do not gossip their RPC addresses. A client therefore tries each keeper at its member address, with the port
@@ -74,7 +75,8 @@ func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
 	members, _ := local.Members(ctx, client.MemberFilter{})
 	keepers := make(keeperHosts)
 	for _, m := range members {
-		if m.GetKeeper() && m.GetState() != "gone" && m.GetStatus() != "evicted" {
+		if m.GetKeeper() && m.GetState() != string(secgossip.StateGone) &&
+			m.GetStatus() != string(secgossip.StatusEvicted) {
 			keepers[m.GetName()] = m.GetAddr()
 		}
 	}

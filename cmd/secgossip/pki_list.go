@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // identityView is one identity in the JSON output of `pki list` and `pki inspect`.
@@ -173,7 +174,7 @@ func identitiesOf(
 	for _, m := range members.GetMembers() {
 		if i := slices.IndexFunc(views, func(v identityView) bool {
 			return v.Kind == "issuer" && v.Name == m.GetName()
-		}); i >= 0 && m.GetStatus() == "evicted" {
+		}); i >= 0 && m.GetStatus() == string(secgossip.StatusEvicted) {
 			views[i].Status = "evicted" // members refuse certificates from this issuer
 		}
 		v := identityView{Kind: "node", Name: m.GetName(), Status: m.GetStatus(), Fingerprint: m.GetPrincipalKey()}

@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // revokedView is the JSON output of `evict`, `ban` and `unban`.
@@ -75,8 +76,8 @@ func (e *env) warnOfStoppedMembers(ctx context.Context, s *session.Session, view
 		return
 	}
 	stopped := lists.NamesWhere(fetchMembers(ctx, s), func(m *secgossipv1.Member) (string, bool) {
-		return term.SafeText(m.GetName()), m.GetStatus() == "left" &&
-			m.GetState() == "away" && !slices.Contains(view.ConfirmedNodes, m.GetName())
+		return term.SafeText(m.GetName()), m.GetStatus() == string(secgossip.StatusLeft) &&
+			m.GetState() == string(secgossip.StateAway) && !slices.Contains(view.ConfirmedNodes, m.GetName())
 	})
 	if len(stopped) > 0 {
 		e.warn("these agents are stopped, and learn of it from the first member they meet: " + strings.Join(stopped,

@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 const (
@@ -131,7 +132,7 @@ func (r *securityReader) readEndingCertificates(t *ui.Table) error {
 		add(a.GetName(), a.GetClass(), a.GetCertificate(), endingPeriod)
 	}
 	for _, m := range answer.GetMembers() {
-		if m.GetStatus() != "evicted" {
+		if m.GetStatus() != string(secgossip.StatusEvicted) {
 			add(m.GetName(), "host", m.GetCertificate(), 0) // a healthy host often has less than endingPeriod
 		}
 	}

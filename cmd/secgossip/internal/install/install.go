@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 const (
@@ -162,16 +163,19 @@ func newMembersError(p contents, fact string) error {
 // listMissingMembers returns the members that were alive before, and that neither are alive nor have left since.
 func listMissingMembers(before, after facts) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(before.members)), func(name string) bool {
-		return before.members[name] != "alive" || !isAbsent(cmp.Or(after.members[name], "unseen"))
+		return before.members[name] != string(secgossip.StatusAlive) ||
+			!isAbsent(cmp.Or(after.members[name], string(secgossip.StateUnseen)))
 	})
 }
 
 // isAbsent reports whether a member in this state should be alive, but is not.
-func isAbsent(state string) bool { return state == "unseen" || state == "failed" }
+func isAbsent(state string) bool {
+	return state == string(secgossip.StateUnseen) || state == string(secgossip.StatusFailed)
+}
 
 // isAlone reports whether the agent has absent members, and is the only live member.
 func (f facts) isAlone() bool {
 	states := slices.Collect(maps.Values(f.members))
 	return slices.ContainsFunc(states, isAbsent) &&
-		len(slices.DeleteFunc(states, func(state string) bool { return state != "alive" })) == 1
+		len(slices.DeleteFunc(states, func(state string) bool { return state != string(secgossip.StatusAlive) })) == 1
 }

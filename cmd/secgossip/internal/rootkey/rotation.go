@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // A Stage is the last step that a rotation has begun.
@@ -141,7 +142,7 @@ func (r *Rotation) mayCertify(m Member) bool {
 
 // isAwaited reports whether the rotation waits for a member. An absent ordinary host must not keep a stolen key valid.
 func (r *Rotation) isAwaited(m Member) bool {
-	mayFollow := r.Stolen != nil && !m.isKeeper && m.report == nil && m.Status != "alive"
+	mayFollow := r.Stolen != nil && !m.isKeeper && m.report == nil && m.Status != string(secgossip.StatusAlive)
 	return !mayFollow && !slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // joinTimeout limits the wait for the members of an agent that has just started.
@@ -33,14 +34,16 @@ func AwaitJoin(ctx context.Context, home homedir.Home) (live int, hasJoined bool
 	defer agent.Close()
 	for {
 		if listed, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
-			count := make(map[string]int)
+			count, gone := make(map[secgossip.State]int), 0
 			for _, m := range listed.GetMembers() {
-				count[m.GetState()]++
+				count[secgossip.State(m.GetState())]++
+				if !cluster.MemberOf(m).IsExpected() {
+					gone++
+				}
 			}
-			live = count["alive"]
-			gone := count["gone"] + count["evicted"]
+			live = count[secgossip.State(secgossip.StatusAlive)]
 			isLast := gone == len(listed.GetMembers())-1 && (isFirst || gone > 0)
-			if hasJoined = live > 1 || isLast; hasJoined && count["unseen"] == 0 {
+			if hasJoined = live > 1 || isLast; hasJoined && count[secgossip.StateUnseen] == 0 {
 				return live, true
 			}
 		}
