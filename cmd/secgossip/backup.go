@@ -19,7 +19,7 @@ func newBackupCmd(e *env) *cobra.Command {
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "backup FILE",
-		Short:   "Back up this host to one encrypted file",
+		Short:   "Back up the root key or a host to one encrypted file",
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {

@@ -107,14 +107,6 @@ func (e *env) warnOfName(view revokedView, name string) {
 	}
 	if view.LiftsRootBan {
 		e.warn("the root key had signed this ban. If the ban must stay, run {}",
-			problem.Here("secgossip ban node {1} "+e.suggestRootFlag(), name))
+			problem.Here("secgossip ban node {1} --root-file FILE", name))
 	}
-}
-
-// suggestRootFlag returns the flag that makes a revocation in this home use the root key.
-func (e *env) suggestRootFlag() string {
-	if home, err := e.home(); err == nil && home.HasClientAlone() {
-		return "--via HOST"
-	}
-	return "--root-file FILE"
 }

@@ -11,8 +11,13 @@ import (
 var commandsWithoutCalls = []string{"agent", "init", "enroll"}
 
 // localizeHint formats a fix for the user. It adds the user's --home and --rpc-addr flags to the commands
-// for this host, so that the user can paste them.
+// for this host, so that the user can paste them. In a home without a node, it names the commands of a laptop.
 func (e *env) localizeHint(fix problem.Fix) string {
+	if onLaptop := fix.ForLaptop(); !onLaptop.Equal(fix) {
+		if home, err := e.clientHome(); err == nil && home.HasClientAlone() {
+			fix = onLaptop
+		}
+	}
 	return fix.Format(func(command string) (flags string) {
 		if e.homeDir != "" {
 			flags = "--home " + shell.Quote(e.homeDir) + " "

@@ -32,6 +32,7 @@ func newJoinCmd(e *env) *cobra.Command {
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				e.announceHost(s, "passing the addresses to")
 				return e.joinMembers(ctx, s, args)
 			})
 		},

@@ -19,10 +19,15 @@ import (
 func newLeaveCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "leave",
-		Short:   "Remove this host from the cluster permanently",
+		Short:   "Remove the agent's host from the cluster permanently",
 		Example: "  secgossip leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session.Session) error {
+				if e.announceHost(s, "stopping"); s.IsClientOnly {
+					e.warn("to bring that host back, run {} there, and then {} with the address of a member",
+						problem.OnOther("systemctl start secgossip"),
+						problem.OnOther("secgossip --rpc-addr {1} join ADDRESS", firstAgentOf(s.Agents)))
+				}
 				unreached := listMembersIfCutOff(ctx, s)
 				if err := s.LeaveAndStop(ctx); err != nil {
 					return explainLeave(s, err)

@@ -21,10 +21,11 @@ func newPKICmd(e *env) *cobra.Command {
 	issue := newGroupCmd("issue", "Issue an identity for a node or a client",
 		"  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
-	repairs := hideCommands(newNarrowCmd(e), newRenewCmd(e), newRelayCmd(e))
+	repairs := hideCommands(newNarrowCmd(e), newRelayCmd(e))
 	return newGroupCmd("pki", "Manage certificates, tokens and the root key", "  secgossip pki list",
 		append([]*cobra.Command{
-			newPKIListCmd(e), newInspectCmd(e), newSignerCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e),
+			newPKIListCmd(e), newInspectCmd(e), newSignerCmd(e), issue, newRenewCmd(e), newMoveRootCmd(e),
+			newRotateRootCmd(e),
 		}, repairs...)...)
 }
 

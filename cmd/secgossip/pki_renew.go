@@ -20,7 +20,7 @@ func newRenewCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "renew",
 		Short:   "Renew a keeper's issuing CA, or a laptop's client",
-		Example: "  secgossip pki renew --passphrase-file root.pass",
+		Example: "  secgossip pki renew --via root@203.0.113.7",
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			if destination != "" {
 				return e.renewVia(cmd.Context(), home, destination, root, hasNewKey)

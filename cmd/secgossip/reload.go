@@ -28,6 +28,7 @@ func newReloadCmd(e *env) *cobra.Command {
 				return e.reloadService(cmd.Context())
 			}
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				e.announceHost(s, "reloading")
 				answer, err := s.Reload(ctx, new(secgossipv1.ReloadRequest))
 				if err != nil {
 					return err

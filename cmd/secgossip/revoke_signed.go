@@ -53,11 +53,11 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 		return err
 	}
 	if clientErr != nil {
-		effect := "a client called {} stays valid, if it exists"
+		effect := problem.Do("a client called {} stays valid, if it exists", req.GetName())
 		if req.GetVerb() == "unban" {
-			effect = "the ban of the client {} stays"
+			effect = problem.Do("the ban of the client {} stays", req.GetName())
 		}
-		e.warn(effect+": {}. On a keeper, run {}", req.GetName(), term.SafeText(rpc.ErrorText(clientErr)),
+		e.warn("{}: {}. On a keeper, run {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
 			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), req.GetName()))
 	}
 	r.warnOfReturnedKeepers(former)

@@ -37,7 +37,7 @@ func newSetCmd(e *env) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:     "set NAME VALUE",
-		Short:   "Set a value that every host completes, also later",
+		Short:   "Set a value for the handlers of present and later hosts",
 		Example: "  secgossip set --wait deploy v1.2.4\n  secgossip set --rolling 1 deploy v1.3.0",
 		Args:    withArgsHint(usageArgs(cobra.ExactArgs(2)), "=", "put a space between the name and the value, not ="),
 	}

@@ -60,6 +60,8 @@ func newStatusCmd(e *env) *cobra.Command {
 				return err
 			}
 			switch {
+			case wait == "" && len(view.Warnings) > 0 && !e.json && e.outputWidth() > 0:
+				return errors.Join(errReported, view.AsError()) // the terminal shows the warnings already
 			case wait == "":
 				return view.AsError()
 			case !reached(view):

@@ -21,7 +21,7 @@ func newTagsCmd(e *env) *cobra.Command {
 	var set, deleted []string
 	cmd := &cobra.Command{
 		Use:     "tags",
-		Short:   "Change the tags of this node",
+		Short:   "Change the tags of the agent's host",
 		Example: "  secgossip tags --set role=web --delete canary",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
@@ -41,6 +41,7 @@ func newTagsCmd(e *env) *cobra.Command {
 					problem.Here("secgossip reload"))
 			}
 			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				e.announceHost(s, "changing the tags of")
 				e.warnOfMissingTags(ctx, s, deleted)
 				answer, err := s.UpdateTags(ctx, &secgossipv1.UpdateTagsRequest{Set: tags, Delete: deleted})
 				if err != nil {

@@ -30,8 +30,9 @@ var (
 	})
 	RevocationsFull = RevocationsCrowded.withWording(Declaration{
 		Fix: Do("on the keeper, run {}, and repeat the eviction there with --home rescue within an hour. "+
-			"For a host, you can add --root-file FILE instead. If no slot is left, a trust list ends all clients and "+
+			"For a host, you can run {} instead. If no slot is left, a trust list ends all clients and "+
 			"revocations: {}", OnKeeper("secgossip pki issue client rescue --grant admin --out rescue"),
+			OnKeeper("secgossip evict NAME --root-file FILE"),
 			OnKeeper("secgossip evict NAME --root-file FILE --since TIME")),
 	})
 )

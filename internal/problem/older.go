@@ -74,7 +74,7 @@ func CodeOfOlderText(description, fix string) string {
 	}{
 		{" is degraded: it cannot run", HandlerCannotRun}, {" is degraded: too slow", HandlerSlow},
 		{" is degraded: ", HandlerTimeout}, {" events unhandled, the last at ", HandlerDropped},
-		{" was changed after it failed for ", HandlerChanged}, {") failed for ", HandlerFailed},
+		{" was changed after it failed for ", HandlerChanged}, {" failed for ", HandlerFailed},
 		{" may not have done all of its work", HandlerIncomplete}, {" came out of order", EventLate},
 		{" expired while this host was down", EventsExpired}, {" missing that no member has", EventsLost},
 		{"no member answered yet", NotJoined}, {"no answer from ", NoAnswer}, {"flapping: ", Flapping},

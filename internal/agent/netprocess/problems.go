@@ -110,7 +110,7 @@ const dropWarningPeriod = time.Hour
 // handlerProblems returns the problems of a handler. hasValue reports whether a name has a stored value.
 func handlerProblems(h link.Handler, hasValue func(name string) bool, now time.Time) (all []problem.Problem) {
 	shown := h.Record
-	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
+	name := "handler " + shown.GetName()
 	for _, found := range append([]*link.Error{h.Problem}, h.Warnings...) {
 		if found != nil {
 			p := problem.DeclarationOf(found.Code).New(name, found.Text)

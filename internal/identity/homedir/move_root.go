@@ -20,7 +20,8 @@ import (
 func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
-		return h.missingRootError("there is nothing to do, unless another host has it")
+		return problem.New(fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing),
+			"there is nothing to do, unless another host has it")
 	case h.HasNextRoot():
 		return problem.New(errors.New("the root is being replaced"), "complete that first, by {}",
 			problem.Here("secgossip pki rotate"))

@@ -20,7 +20,7 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 		return time.Time{}, problem.New(fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing),
 			"run this on a keeper")
 	case !h.HasRoot():
-		return time.Time{}, h.missingRootError("name a backup that has it by --root-file")
+		return time.Time{}, h.missingRootError()
 	}
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {

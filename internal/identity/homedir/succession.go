@@ -53,7 +53,7 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 	trust := order.Trust
 	switch {
 	case !h.HasRoot():
-		return h.missingRootError("name a backup that has it by --root-file")
+		return h.missingRootError()
 	case !h.HasNextRoot() && h.hasReplacedRoot(trust):
 		return problem.New(fmt.Errorf("the root key in %s was replaced by another%.0w", h, pki.ErrRootReplaced),
 			"nothing was changed; use the home or the backup that has the new root key")

@@ -40,7 +40,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 644 /usr/local/lib/secgossip/deploy`,
-		statusPattern: `web-2: handler 0 \(.*deploy\) is degraded: .* is not executable\.\n  next: on web-2: chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* is not executable\.\n  next: on web-2: chmod`,
 		repair:        `chmod 755 /usr/local/lib/secgossip/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
@@ -48,7 +48,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		repair:        `rm -r /var/lib/secgossip/state/clocks.new`,
 	}}, {{
 		host: "web-2", inject: `chown root /srv/app`,
-		statusPattern: `web-2: handler 0 .* failed for user:deploy at .* \(exit code 1\)`,
+		statusPattern: `web-2: handler .* failed for user:deploy at .* \(exit code 1\)`,
 		repair:        `chown nobody /srv/app`,
 	}, {
 		host: "web-3", inject: closePort("udp"),

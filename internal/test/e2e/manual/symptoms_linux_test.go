@@ -70,7 +70,7 @@ systemctl reload secgossip && for event in denied read-only root bash curl; do s
 	for _, message := range []string{"Permission denied", "Read-only file system", "no new privileges", "socket: Operation not permitted", "user:curl  exit 7"} {
 		shows(keeper, message, "secgossip handlers runs")
 	}
-	const handler = "web-1: handler 0 (user=/usr/local/lib/refused)"
+	const handler = "web-1: handler user=/usr/local/lib/refused"
 	shows(other, handler+" may not have done all of its work for user:denied at ", status)
 	shows(other, handler+" failed for user:read-only at ", status)
 

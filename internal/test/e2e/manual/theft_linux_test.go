@@ -48,7 +48,7 @@ func TestLaptopThiefEndsWithOneCommand(t *testing.T) {
 			t.Log(h["web-4"].MustRun("sh", "-c", "! secgossip --home "+home+members+" 2>&1"))
 		}
 	}
-	h.onLaptop(1, "secgossip --home thief pki renew"+pass+via("web-1"), "root key of this home was replaced")
+	h.onLaptop(1, "secgossip --home thief pki renew"+pass+via("web-1"), "was replaced")
 	h.onLaptop(0, "secgossip keys rotate", "on 3 nodes")
 	h.checkSecretsStayOnLaptop(t, "root.pass", "new.pass", "laptop/ca/root.key.age")
 }

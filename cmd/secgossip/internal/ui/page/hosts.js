@@ -48,7 +48,7 @@ export const hostTitle = host => [hostLink(host.name), host.keeper && badge('', 
 
 export const roundTrip = (view, host) =>
   host.name === view.node
-    ? h('span.soft', 'this host')
+    ? h('span.soft', "the agent's host")
     : formatRoundTrip(host.rtt_s) + (host.path && host.path !== 'udp' ? ` (${host.path})` : '');
 
 export const expiry = item =>
