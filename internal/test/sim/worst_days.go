@@ -54,8 +54,8 @@ func (s *step) switchOffOneOf(hosts []*host) *host {
 	return h
 }
 
-// loseFirstKeeper destroys the first keeper, and issues its name to a new host, as in docs/guides/keepers.md. All hosts
-// and clients must keep working.
+// loseFirstKeeper destroys the first keeper, and issues its name to a new host, as in docs/guides/first-host.md. All
+// hosts and clients must keep working.
 func (s *step) loseFirstKeeper() {
 	lost, helper := s.members[0], pick(s, s.members[1:]...)
 	s.carryRootKey(helper.machine)

@@ -228,9 +228,11 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 	}
 }
 
+const firstHostPage = "docs/guides/first-host.md"
+
 // createClusterOnHost creates a cluster of three hosts, whose root key is in a backup on web-1.
 func (h hosts) createClusterOnHost(t *testing.T) {
-	h.runSections(t, "docs/guides/first-host.md", nil, "Create the cluster", "Put the root key away")
+	h.runSections(t, firstHostPage, nil, "Create the cluster", "Put the root key away")
 }
 
 // runQuickStart creates the first cluster of the manual on three hosts and deploys to it.
@@ -263,21 +265,20 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
 	h["ci"] = h["laptop"] // a CI job needs only the program and its secret
 	h.runQuickStart(t)
-	h.runSections(t, "docs/guides/first-host.md", nil, "Open the RPC port", "Enroll your laptop")
+	h.runSections(t, firstHostPage, nil, "Open the RPC port", "Enroll your laptop")
 	h["laptop"].MustRun("sh", "-ec", `cd; export SECGOSSIP_HOME=$HOME/.config/secgossip
 		secgossip invite client alice --grant members:read | secgossip --home alice enroll
 		secgossip --home alice members
 		secgossip invite client ci --life 180d --grant event:deploy | secgossip enroll --out - > ci.secret`)
 	h.runWorkflow(t)
-	h.run(t, "docs/guides/stolen.md", map[string]func(){
-		"A host": func() {
-			if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/alice members"); err == nil {
-				t.Errorf("the client of a stolen laptop still gets: %s", out)
-			}
-		},
-	})
+	h.runSections(t, "docs/guides/stolen.md", nil, "A laptop or a CI secret")
+	if out, err := h["laptop"].Run("sh", "-c", "secgossip --home ~/alice members"); err == nil {
+		t.Errorf("the client of a stolen laptop still gets: %s", out)
+	}
+	h.runSections(t, firstHostPage, nil, "The client operator was stolen")
+	h.runSections(t, "docs/guides/stolen.md", nil, "A host")
 	h.takeBackup("web-2")
-	h.run(t, "docs/guides/stolen-keeper.md", nil)
+	h.runSections(t, firstHostPage, nil, "A keeper was stolen")
 	h.awaitMembers("web-2", "web-2")
 	h["web-2"].MustRun("secgossip", "status")
 }
@@ -288,9 +289,9 @@ func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
 	// The section "An administrator leaves" links to these procedures.
-	h.runSections(t, "docs/guides/stolen.md", nil, "A laptop or a CI secret")
-	h.run(t, "docs/guides/stolen-keeper.md", nil)
-	h.runSections(t, "docs/guides/root.md", []string{"web-2"}, "Stolen, or near its end")
+	h.runSections(t, "docs/guides/stolen.md", []string{"web-1"}, "A laptop or a CI secret")
+	h.runSections(t, firstHostPage, nil, "A keeper was stolen")
+	h.runSections(t, firstHostPage, []string{"web-2"}, "Replace the root key")
 	h.awaitMembers("web-2", "web-2", "web-3")
 	if out, err := h["web-2"].Run("sh", "-c", "cd; secgossip pki issue node x --role keeper --root-file web-1.backup --passphrase-file root.pass --out x"); err == nil {
 		t.Errorf("the old backup still makes a keeper: %s", out)
@@ -317,29 +318,24 @@ func TestProceduresOfTheManual(t *testing.T) {
 	h.runSections(t, "docs/reference/handlers.md", nil, "Queries")
 	h.run(t, "docs/reference/api.md", nil)
 
-	h.run(t, "docs/guides/add-host.md", nil)
+	h.runSections(t, firstHostPage, nil, "Add a host")
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3", "web-4")
 	h.runSections(t, "docs/guides/deploy.md", []string{"web-4"}, "Set up each host", "A new host")
-	h.run(t, "docs/guides/remove-host.md", nil)
-	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/certificates.md", nil)
+	loseDisk(h["web-4"])
+	h["web-1"].MustRun("secgossip", "evict", "web-4")
+	h.runSections(t, firstHostPage, nil, "A keeper was off for more than a month", "The client operator has expired")
 	h.awaitMembers("web-2", "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/backup.md", map[string]func(){
-		"Restore a host": func() { loseDisk(h["web-1"]) },
-	})
+	h.runSections(t, firstHostPage, nil, "Back up a keeper")
+	loseDisk(h["web-1"])
+	h.runSections(t, firstHostPage, nil, "Restore a keeper")
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/keepers.md", map[string]func(){
-		"Replace a lost keeper": func() {
-			h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-			h.takeBackup("web-2")
-			loseDisk(h["web-1"])
-		},
-	})
+	h.runSections(t, firstHostPage, nil, "Add a keeper")
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/guides/root.md", map[string]func(){
-		"Replace a lost root key": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
-	})
-	h.awaitMembers("web-1", "web-1", "web-2")
+	h.takeBackup("web-2")
+	loseDisk(h["web-1"])
+	h.runSections(t, firstHostPage, nil, "Replace a lost keeper")
+	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
+	h.runSections(t, firstHostPage, nil, "Replace the root key")
 	h.run(t, "docs/guides/upgrade.md", nil)
-	h.awaitMembers("web-1", "web-1", "web-2") // now under the new root key
+	h.awaitMembers("web-1", "web-1", "web-2", "web-3") // now under the new root key
 }
