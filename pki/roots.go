@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/identity/succession"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 )
 
 // A root key is replaced in two steps, each with a certificate that any host may forward (NewWithOld and
@@ -24,7 +24,7 @@ import (
 // A host that knows any root of the cluster can follow these certificates to the current root. A root key can
 // sign a successor only after it has replaced its own predecessor.
 
-const maxRoots = succession.MaxRoots
+const maxRoots = rootplan.MaxRoots
 
 // maxRootChainLength is the maximum number of certificates from the first root to the last. Each
 // replacement adds three.

@@ -11,10 +11,27 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-func newLaptopTheft(since time.Time, stay ...string) Theft {
-	theft := Theft{Since: since, Stay: stay}
-	*private.Edit(&theft) = rootplan.Options{IsRootStolen: true, IsNewList: true}
-	return theft
+// planLaptopTheft returns the plan of x for a stolen root key.
+func (s *theft) planLaptopTheft(stay ...string) (*SavedState, *Recovery) {
+	s.x.node.SaveRecords()
+	trust := s.trust()
+	theft := Theft{Since: s.safeUntil, Stay: stay, LocalCredential: must(trust.ReadVerified(s.x.identity.Credential))(s.t)}
+	known, options := ReadSavedState(s.x.state, trust, time.Now()), rootplan.Options{IsRootStolen: true, IsNewList: true}
+	return known, must(private.Get(known).PlanRecovery(theft, options, time.Now()))(s.t)
+}
+
+// endLaptopTheft signs that plan, and waits for the hosts.
+func (s *theft) endLaptopTheft(stay ...string) *Recovery {
+	known, plan := s.planLaptopTheft(stay...)
+	list, evictions, err := known.SignRecovery(s.root, plan, "", time.Now())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if err := s.x.node.TakeTrustList(list, evictions); err != nil {
+		s.t.Fatal(err)
+	}
+	time.Sleep(time.Minute)
+	return plan
 }
 
 // makeKeeper gives a stopped or new host an issuing key that the root key certifies now.
@@ -35,11 +52,14 @@ func TestNoSignatureOfAStolenRootKeyIsTrusted(t *testing.T) {
 		s.makeKeeper(own)
 		s.a.revoke(VerbEvict, "y")
 		s.a.revoke(VerbEvict, "b")
-		if _, plan, _ := s.plan(s.x, newLaptopTheft(s.safeUntil)); !slices.Equal(plan.Undecided, []pki.Name{"b"}) {
+		if _, plan := s.planLaptopTheft(); !slices.Equal(plan.Undecided, []pki.Name{"b"}) {
 			t.Errorf("the undecided keepers are %v, want b", plan.Undecided)
 		}
-		plan := s.wantPlan(s.x, newLaptopTheft(s.safeUntil, "b", "own"),
-			"a b k own x y | alice, keeper: new, made: new; its issuing key ends, mallory, node: new")
+		plan := s.endLaptopTheft("b", "own")
+		const want = "a b k own x y | alice, keeper: new, made: new; its issuing key ends, mallory, node: new"
+		if got := describePlan(plan); got != want {
+			t.Errorf("got the plan %q, want %q", got, want)
+		}
 		if !plan.EndsClients || len(plan.Evictions) > 0 || len(plan.Cancelled) != 2 {
 			t.Errorf("got %+v, want no eviction, two cancellations, and the end of all clients", plan)
 		}
@@ -53,15 +73,11 @@ func TestPlanNamesHostsThatTheThiefsListOmits(t *testing.T) {
 		s := c.steal()
 		s.signTrustList(s.x, "k", "a", "b", "node")
 		c.settle()
-		_, plan, err := s.plan(s.x, newLaptopTheft(s.safeUntil))
-		if err != nil {
-			t.Fatal(err)
-		}
+		_, plan := s.planLaptopTheft()
 		if !slices.ContainsFunc(plan.Ended, func(one RecoveryIdentity) bool { return one.Name == "y" }) {
 			t.Errorf("the plan %q does not name y", describePlan(plan))
 		}
-		s.recoverFrom(s.x, newLaptopTheft(s.safeUntil, "y"))
-		time.Sleep(time.Minute)
+		s.endLaptopTheft("y")
 		s.wantHonestAlive("after the owner's list", s.a, s.y)
 	})
 }

@@ -355,7 +355,7 @@ func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOptions{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	_, err := h.Backup(order, time.Now())
-	wantHint(t, err, keyring.ErrWrongKey, "`secgossip init` was given")
+	wantHint(t, err, keyring.ErrWrongKey, "when you created the cluster")
 	order.Passphrase = []byte("short")
 	if _, err := copyOf(t, homes(t).node).Backup(order, time.Now()); !errors.Is(err, keyring.ErrPassphrase) {
 		t.Errorf("a short one: %v", err)

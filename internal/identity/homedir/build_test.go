@@ -245,7 +245,7 @@ func TestTheRootOpensWithItsPassphraseOnly(t *testing.T) {
 	target := Home(filepath.Join(t.TempDir(), "home"))
 	order := NodeOrder{Name: "web-4", Keeper: true}
 	err := f.keeper.IssueNode(t.Context(), target, order, ask("incorrect horse battery"), time.Now())
-	wantHint(t, err, keyring.ErrWrongKey, "the passphrase that `secgossip init` was given")
+	wantHint(t, err, keyring.ErrWrongKey, "the passphrase that you chose for this key")
 	if err := f.keeper.IssueNode(t.Context(), target, order, ask(passphrase), time.Now()); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/succession"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -14,7 +14,7 @@ func TestLimitOfRootKeysIsCheckedFirst(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	order := ReplaceRootOptions{Root: ask(passphrase), NewRoot: ask(passphrase), IsRepeat: true}
-	for range succession.MaxRoots - 1 {
+	for range rootplan.MaxRoots - 1 {
 		if err := runSuccession(h, order, skipNotification); err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestLimitOfRootKeysIsCheckedFirst(t *testing.T) {
 	plan := Recovery{home: h, trust: homesTrust(t, h)}
 	plan.stolenID, _ = plan.trust.NewestRoot()
 	if err := plan.CheckRootReplacement(); err == nil {
-		t.Errorf("got no error after %d root keys", succession.MaxRoots)
+		t.Errorf("got no error after %d root keys", rootplan.MaxRoots)
 	}
 }
 

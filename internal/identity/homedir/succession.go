@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/succession"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
@@ -83,7 +83,7 @@ func checkRootLimit(trust *pki.Trust) error {
 	for _, cert := range certs {
 		keys[string(cert.SubjectKeyId)] = true
 	}
-	if len(keys) < succession.MaxRoots || trust.IsRootChanging() {
+	if len(keys) < rootplan.MaxRoots || trust.IsRootChanging() {
 		return nil
 	}
 	return problem.New(fmt.Errorf("this cluster has had %d root keys, and cannot have another", len(keys)),

@@ -12,9 +12,6 @@ import (
 // MinVersion is the first minor version of the gossip protocol that supports the replacement of a root key.
 const MinVersion = 6
 
-// MaxRoots is the maximum number of root keys in the history of a cluster. A root key normally lasts for years.
-const MaxRoots = 8
-
 // State is the progress of a host in the replacement of a root key. It is the answer to the query
 // rpcauth.RootQuery, and is signed like any other answer.
 type State struct {
