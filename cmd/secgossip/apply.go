@@ -18,7 +18,7 @@ import (
 
 func newApplyCmd(e *env) *cobra.Command {
 	var order site.Order
-	var list string
+	var hostLists []string
 	cmd := &cobra.Command{
 		Use:     "apply FOLDER",
 		Short:   "Copy handlers and settings to hosts, by ssh",
@@ -31,7 +31,7 @@ func newApplyCmd(e *env) *cobra.Command {
 			return nil, cobra.ShellCompDirectiveFilterDirs
 		},
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
-			hosts, err := parseHosts(list)
+			hosts, err := parseHosts(strings.Join(hostLists, ","))
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ func newApplyCmd(e *env) *cobra.Command {
 		}),
 	}
 	f := cmd.Flags()
-	f.StringVar(&list, "via", "", "copy to each `HOST[,HOST...]` in turn, by ssh")
+	f.StringArrayVar(&hostLists, "via", nil, "copy to each `HOST[,HOST...]` in turn, by ssh; repeatable")
 	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
 	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and FOLDER lacks")
 	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
@@ -115,9 +115,13 @@ func (e *env) reportApplied(host, node string, r site.Report, isDryRun bool) app
 		}
 		return append([]string{}, names...)
 	}
+	removal := "removed"
+	if isDryRun {
+		removal = "to be removed"
+	}
 	view := appliedView{
 		Host: host, Node: node, Copies: r.Copies, HasAgent: r.HasAgent,
-		New: listAs("new", r.New), Changed: listAs("changed", r.Changed), Removed: listAs("removed", r.Removed),
+		New: listAs("new", r.New), Changed: listAs("changed", r.Changed), Removed: listAs(removal, r.Removed),
 		OnlyOnHost:  listAs("only on the host", r.OnlyOnHost),
 		LostSigners: listAs("loses its signers", r.LostSigners), Restart: listAs("needs a restart", r.Restart),
 	}

@@ -64,12 +64,12 @@ func newBackupCmd(e *env) *cobra.Command {
 			}
 			e.recordChange("a backup was written to %s", out)
 			return e.printResult(map[string]any{"out": out, "root": home.HasRoot()}, func(w io.Writer) {
-				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls this host", home, out)
+				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls ", home, out)
 				if home.HasRoot() {
-					fmt.Fprint(w, " and the cluster.\n")
+					fmt.Fprint(w, "the cluster.\n")
 					return
 				}
-				fmt.Fprint(w, ".\nThe root key is not on this host, so it is not in the backup. Keep another backup that has it.\n")
+				fmt.Fprint(w, "this host.\nThe root key is not on this host, so it is not in the backup. Keep another backup that has it.\n")
 			})
 		}),
 	}

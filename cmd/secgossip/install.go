@@ -16,7 +16,7 @@ import (
 )
 
 func newInstallCmd(e *env) *cobra.Command {
-	var list string
+	var hostLists []string
 	cmd := &cobra.Command{
 		Use:     "install PACKAGES",
 		Short:   "Install or upgrade secgossip on hosts, by ssh",
@@ -29,7 +29,7 @@ func newInstallCmd(e *env) *cobra.Command {
 			return []string{"deb", "rpm", "gz"}, cobra.ShellCompDirectiveFilterFileExt
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			hosts, err := parseHosts(list)
+			hosts, err := parseHosts(strings.Join(hostLists, ","))
 			if err != nil {
 				return err
 			}
@@ -43,7 +43,7 @@ func newInstallCmd(e *env) *cobra.Command {
 			return e.installOnHosts(ctx, hosts, packages)
 		},
 	}
-	cmd.Flags().StringVar(&list, "via", "", "install on each `HOST[,HOST...]` in turn, by ssh")
+	cmd.Flags().StringArrayVar(&hostLists, "via", nil, "install on each `HOST[,HOST...]` in turn, by ssh; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
 	return cmd
 }

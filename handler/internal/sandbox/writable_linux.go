@@ -59,8 +59,12 @@ func (c *Confinement) containsScratchRoot(folder string) bool {
 
 // suggestCreation returns the commands that create a writable path as a file or a folder. The likelier kind is first.
 func (c *Confinement) suggestCreation(path string) problem.Fix {
-	folder := problem.Here("install -d -o {1} {2}", c.account.uid, path)
-	file := problem.Here("install -D -m 644 -o {1} /dev/null {2}", c.account.uid, path)
+	owner := fmt.Sprint(c.account.uid)
+	if c.account.uid == 0 { // no handler runs as root, so its user is missing too
+		owner = "USER"
+	}
+	folder := problem.Here("install -d -o {1} {2}", owner, path)
+	file := problem.Here("install -D -m 644 -o {1} /dev/null {2}", owner, path)
 	if extension := filepath.Ext(path); extension == "" || extension == ".d" || extension == filepath.Base(path) {
 		return problem.Do("run {} for a folder, or {} for a file", folder, file)
 	}

@@ -60,7 +60,7 @@ func FindPackages(path string) (Packages, error) {
 	}
 	if len(files) == 0 {
 		return Packages{}, fmt.Errorf(
-			"%q: want a file with the name secgossip_VERSION_linux_ARCH.deb, .rpm or .tar.gz", path)
+			"%q has no package: want a file secgossip_VERSION_linux_ARCH.deb, .rpm or .tar.gz", path)
 	}
 	newest := slices.MaxFunc(files, func(a, b packageFile) int { return compareVersions(a.version, b.version) })
 	isOlder := func(f packageFile) bool { return f.version != newest.version }

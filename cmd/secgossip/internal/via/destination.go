@@ -59,7 +59,7 @@ func parseDestination(text string) (target, error) {
 		return target{}, problem.New(
 			fmt.Errorf("%w: --via %.80q: want [USER@]HOST, [USER@]HOST:PORT or [USER@][IPv6]:PORT",
 				session.ErrUsage, text),
-			"put other options into the settings of ssh, ~/.ssh/config")
+			"name one host, except for install and apply. Put other options into the settings of ssh, ~/.ssh/config")
 	}
 	return t, nil
 }

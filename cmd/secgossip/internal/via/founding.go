@@ -17,11 +17,13 @@ func CheckFounding(home homedir.Home, req homedir.InitRequest, destination strin
 	f := home.ReadFounding()
 	switch {
 	case f.Node == "" && home.IsLaptop():
-		return problem.New(fmt.Errorf("%s is %w: it has a cluster", home, homedir.ErrExists), "{}", lostKeeperHint())
+		return problem.New(fmt.Errorf("%s is %w: it has a cluster", home, homedir.ErrExists),
+			"{}. To correct the address of a host, run {}", lostKeeperHint(),
+			problem.Here("secgossip invite NAME --via HOST --advertise ADDRESS"))
 	case f.Node == "":
 		return home.CheckNew()
 	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination:
-		return problem.New(fmt.Errorf("%s is %w: it has begun another founding", home, homedir.ErrExists),
+		return problem.New(fmt.Errorf("%s is %w: it has begun to create another cluster", home, homedir.ErrExists),
 			"finish it with {}, or name another folder by --home",
 			problem.Here("secgossip init --cluster {1} --node {2} --via {3}", f.Cluster, f.Node, f.Host))
 	case f.Life != req.Life && f.Life != 0: // an earlier version has not stored the lifetime
@@ -35,7 +37,7 @@ func CheckFounding(home homedir.Home, req homedir.InitRequest, destination strin
 func lostKeeperHint() problem.Fix {
 	return problem.Do("nothing was changed, and the root key stays in this home. "+
 		"If the first keeper was reinstalled, make another member a keeper with {}. "+
-		"For a new cluster, name another folder by --home",
+		"If it was the only host, or for a new cluster, name another folder by --home",
 		problem.Here("secgossip invite NAME --role keeper --via HOST"))
 }
 

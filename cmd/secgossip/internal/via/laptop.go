@@ -78,7 +78,9 @@ func (l Laptop) checkCluster() error {
 	case err != nil:
 		return err
 	case l.Membership.Node == "":
-		return l.newWrongHostError(errors.New("is no member"))
+		return problem.New(l.newWrongHostError(errors.New("is no member")),
+			"nothing was changed; check --via, or add that host with {}",
+			problem.Here("secgossip invite NAME --via {1}", l.Destination))
 	case l.Membership.Cluster != cluster:
 		return l.newWrongHostError(errOtherCluster)
 	}

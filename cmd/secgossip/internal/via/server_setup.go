@@ -60,7 +60,8 @@ func (s *Server) describeOtherSettings(setup Setup) []string {
 	isDefault := func(address string) bool { return stripPort(address) == setup.PublicIP.String() }
 	if len(setup.Settings.Advertise) == 0 && setup.PublicIP.IsValid() && !slices.ContainsFunc(own, isDefault) {
 		warnings = append(warnings, fmt.Sprintf(
-			"the settings advertise %q, and not %s. To change that, add --advertise", own, setup.PublicIP))
+			"the settings advertise %q, and not %s. To change that, run `secgossip invite %s --via HOST --advertise %s`",
+			own, setup.PublicIP, setup.Node, setup.PublicIP))
 	}
 	return warnings
 }

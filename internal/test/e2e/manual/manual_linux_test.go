@@ -335,7 +335,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 	loseDisk(h["web-1"])
 	h.runSections(t, firstHostPage, nil, "Replace a lost keeper")
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.runSections(t, firstHostPage, nil, "Replace the root key")
 	h.run(t, "docs/guides/upgrade.md", nil)
-	h.awaitMembers("web-1", "web-1", "web-2", "web-3") // now under the new root key
+	h.runSections(t, firstHostPage, nil, "Replace the root key")
+	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
 }
