@@ -54,7 +54,18 @@ func (r *rootRotation) newOrder(
 // newRootPassphrase returns the source of the passphrase for the new root key, which may exist already.
 func (e *env) newRootPassphrase(ctx context.Context, source prompt.NewSource, exists bool) homedir.Passphrase {
 	return func() ([]byte, error) {
-		if exists {
+		_, isTerminal := term.TerminalOf(e.stdin)
+		_, statErr := os.Stat(source.FileToCreate)
+		switch {
+		case source.Path() == "" && !isTerminal:
+			return nil, problem.New(
+				fmt.Errorf("%w: no terminal to ask for the passphrase of the new root key", session.ErrUsage),
+				"use --new-passphrase-file FILE, or --create-passphrase-file FILE for a key that is not made yet")
+		case exists && source.FileToCreate != "" && statErr != nil:
+			return nil, problem.New(
+				fmt.Errorf("%w: an unfinished rotation has made the new root key already", session.ErrUsage),
+				"finish that rotation first, with its passphrase in --new-passphrase-file")
+		case exists:
 			return e.prompter.ReadPassphrase(ctx, source.Path(), "Passphrase of the new root key: ")
 		}
 		return e.prompter.ObtainNewPassphrase(ctx, source, "Passphrase for the new root key: ")
@@ -87,6 +98,9 @@ func (r *rootRotation) showKeepers(
 		return r.showLastList(ctx, s, home)
 	}
 	r.Keepers = lists.NamesWhere(members, func(m rootkey.Member) (string, bool) { return m.Node, m.IsKeeper() })
+	if home.IsRootReplacementComplete(s.Operator.Trust) && !r.isRepeat && !r.HasLaggingMember(members) {
+		return nil // no key is made or certified
+	}
 	fmt.Fprintf(r.e.stderr, "The new root key will certify these keepers: %s.\n",
 		term.SafeText(strings.Join(r.Keepers, ", ")))
 	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))

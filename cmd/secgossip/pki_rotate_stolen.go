@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
@@ -63,4 +65,17 @@ func (r *rootRotation) endStolenRoot(
 	})...)
 	missing = lists.Convert(missing, term.SafeText)
 	return newRootView(next.Trust, members, missing), newFollowersError(missing)
+}
+
+// addStolenRootWarning adds a warning to v if this home has not finished the replacement of a stolen root key.
+func (e *env) addStolenRootWarning(v *cluster.Health) {
+	home, err := e.home()
+	if err != nil {
+		return // the session has reported that
+	}
+	if stolen, _ := home.ReadStolenRoot(); stolen != nil { // `pki rotate` reports a damaged file
+		warning := doctor.NewFinding("", problem.RootStolen.New())
+		warning.Severity, warning.Kind = string(problem.RootStolen.Severity), string(problem.RootStolen.Kind)
+		v.Warnings = slices.Insert(v.Warnings, 0, warning)
+	}
 }

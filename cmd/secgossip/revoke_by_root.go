@@ -30,8 +30,10 @@ type rootRevocation struct {
 func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	e, req := c.e, c.req
 	if req.GetClient() {
-		return fmt.Errorf("%w: --passphrase-file is for nodes, and so is --via: no client can undo a revocation",
-			session.ErrUsage)
+		return problem.New(
+			fmt.Errorf("%w: the root key signs no revocation of a single client", session.ErrUsage),
+			"leave out --via, --root-file and --passphrase-file. If the laptop with the root key was stolen, run {}",
+			problem.Here("secgossip evict client {1} --since TIME --via HOST", req.GetName()))
 	}
 	home, dir, err := e.homeWithStateDir()
 	if err != nil {

@@ -55,6 +55,7 @@ func newStatusCmd(e *env) *cobra.Command {
 				e.warnOfStrandedValues(cmd.Context(), s, 0)
 			}
 			e.addClientExpiryWarning(s, &view)
+			e.addStolenRootWarning(&view)
 			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.printResult(view, func(w io.Writer) { console.PrintHealth(w, view) }); err != nil {
 				return err
