@@ -56,7 +56,7 @@ func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
 	t.Chdir(manualFolder)
 	var got, want []string
-	for _, row := range rows(t, "internals/protocol.md", "## 5. Packets") {
+	for _, row := range rows(t, "internals/delivery.md", "## 5. Packets") {
 		got = append(got, row[0]+" "+strings.ReplaceAll(row[1], " ", ""))
 	}
 	for name, value := range constantsOf(t, wireFolder, "header.go") {
@@ -139,7 +139,7 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 // Comments refer to sections, as in "Protocol 4.2.". The two documents of the protocol share one numbering.
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 	t.Chdir(manualFolder)
-	document := read(t, "internals/protocol.md") + read(t, "internals/delivery.md")
+	document := read(t, "internals/protocol.md") + read(t, "internals/delivery.md") + read(t, "internals/threats.md")
 	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
 	exists := make(map[string]bool)
 	for _, section := range sections {
