@@ -22,7 +22,7 @@ func showHostsKeyAndEvents(c *console) {
 		Authorities: []Authority{{Name: "d", Class: "issuer", IsEvicted: true}},
 	}
 	c.load(view, 1280)
-	c.awaitText(".members tbody", "cfailed–aalivethis hostbalive12.0 ms")
+	c.awaitText(".members tbody", "cfailed–aalivethe agent's hostbalive12.0 ms")
 	c.awaitText(".key", "Created3 h agoUsed by2 of 3 hosts")
 	c.awaitText(".recent", "No events")
 
