@@ -48,7 +48,7 @@ func newInviteCmd(e *env) *cobra.Command {
 				}
 				return e.callAgent(cmd.Context(), e.listInvitations)
 			}
-			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && len(grants) > 0 {
+			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && (len(grants) > 0 || order.isRepeat) {
 				client, args = true, args[1:]
 			} else if isKind {
 				e.warn("this invites a host that is called client, too. To invite a client, list its permissions with " +
@@ -57,7 +57,7 @@ func newInviteCmd(e *env) *cobra.Command {
 				e.warn("this invites a host that is called {}, too. To invite one host, give only its name. "+
 					"A keeper needs --role keeper and --via", args[0])
 			}
-			if order.isRepeat && !client {
+			if order.isRepeat && (!client || len(grants) == 0) {
 				return fmt.Errorf("%w: --again adds grants: write `invite client NAME --again --grant GRANT`",
 					session.ErrUsage)
 			}
@@ -148,6 +148,8 @@ type invitationView struct {
 	addresses []netip.AddrPort // addresses of the keeper
 	grants    []rpcauth.Grant
 	canWiden  bool // an older keeper has added the former grants of the client
+
+	hasHeldGrants bool // grants includes the present grants of the client
 }
 
 // printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused names.
@@ -166,6 +168,12 @@ func (e *env) printInvitations(ctx context.Context, order invitationOrder, names
 	if slices.ContainsFunc(views, func(view invitationView) bool { return view.canWiden }) {
 		e.warn("this keeper is older: the client also gets the grants of its revoked and narrowed tokens. " +
 			"Without --life, it loses its time limit. To prevent that, upgrade the keeper and invite again")
+	}
+	for _, view := range views {
+		if order.isRepeat && !view.hasHeldGrants {
+			e.warn("no client called {} has a valid token, so this invitation gives only the grants that you typed. "+
+				"To check the name, run {}", view.Name, problem.Here("secgossip pki list"))
+		}
 	}
 	e.recordChange("%d hosts were invited", len(views))
 	return errors.Join(e.printResult(map[string][]invitationView{"invitations": views}, func(w io.Writer) {

@@ -91,6 +91,7 @@ func inviteOne(
 		Name: cmp.Or(string(name), order.Names), Invitation: invitation.Text(), ExpiresAt: invitation.Ends,
 		ID: string(rpcauth.InvitationName(keys.HostKey)), Hosts: max(1, order.Hosts), addresses: invitation.Addresses,
 		grants: order.Grants, canWiden: order.hasHeldGrants && !answer.GetKeepsLimits(),
+		hasHeldGrants: order.hasHeldGrants,
 	}, nil
 }
 

@@ -61,6 +61,33 @@ func isLaterToken(token, other *rpcauth.Token) bool {
 	return token.NotBefore.After(other.NotBefore)
 }
 
+// findValidToken returns the name of the latest token of the client that has this name. It returns "" if this host has
+// no such token, or if the token is revoked.
+func (i *Issuer) findValidToken(kind pki.Kind, name pki.Name, now time.Time) (pki.Name, error) {
+	holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now)
+	if kind != pki.KindClient || holder == nil {
+		return "", nil
+	}
+	tokens, err := i.readLatestTokens()
+	token := tokens[clientID{name, holder.Key}]
+	if err != nil || token == nil || token.CheckRevoked(i.authority.Trust()) != nil {
+		return "", err
+	}
+	return rpcauth.TokenName(token.IDText()), nil
+}
+
+// findEndedToken returns a closure if the invitation adds grants to a token that was since revoked or replaced. The
+// invitation repeats the grants of that token, and would restore them.
+func (i *Issuer) findEndedToken(open invitation, now time.Time) Closure {
+	if open.ExtendedToken == "" {
+		return Closure{}
+	}
+	if token, _ := i.findValidToken(open.Kind, open.Name, now); token == open.ExtendedToken { // "" after an error
+		return Closure{}
+	}
+	return Closure{open.ExtendedToken, fmt.Sprintf("the token of %s that it extends was revoked or replaced", open.Name)}
+}
+
 // keepLifetime gives the request of a valid client the lifetime of its latest token. It does not change the request of
 // a new client.
 func (i *Issuer) keepLifetime(request *rpcauth.TokenRequest, now time.Time) error {

@@ -26,6 +26,9 @@ func (i *Issuer) findClosure(open invitation, now time.Time) Closure {
 		i.isRevoked(pki.Issuance{Kind: open.Kind, Name: open.Name, NotBefore: time.Unix(open.Ends, 0)}) {
 		return Closure{open.Name, fmt.Sprintf("%s is banned", open.Name)}
 	}
+	if open.Hosts == 0 {
+		return i.findEndedToken(open, now)
+	}
 	return i.findEvictedHost(open)
 }
 

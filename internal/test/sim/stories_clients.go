@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -50,4 +51,24 @@ func (s *step) addGrantToGuest() {
 	s.passWeeks(1)
 	r := guest.runCommand("", "members")
 	s.expectf(commandsWork, r.code != 0, "got %v, want that the client has ended", r)
+}
+
+// revokeExtendedToken revokes a token at another keeper, while an open invitation adds a grant to that token. The
+// invitation must not restore the grants, even after a restart of its keeper.
+func (s *step) revokeExtendedToken() {
+	s.foundCluster(plainTraits(3, 2))
+	guest, keeper := s.addMachine("guest"), s.members[0]
+	guest.mustRun(keeper.mustRun("", "invite", "client", "guest", "--grant", "members:read"), "enroll")
+	line := keeper.mustRun("", "invite", "client", "guest", "--again", "--grant", "keys:read")
+	keeper.killAgent()
+	keeper.startAgent()
+	time.Sleep(time.Minute)
+	var report struct{ Identities []identity }
+	keeper.runCommand("", "--json", "pki", "list").decodeJSON(&report)
+	i := slices.IndexFunc(report.Identities, func(one identity) bool { return one.Name == "guest" })
+	s.admin.mustRun("", addressTo(s.members[1], []string{"evict", "token." + report.Identities[i].Token})...)
+	r := guest.runCommand(line, "enroll")
+	s.expectf(commandsWork, strings.Contains(r.stderr, "revoked or replaced"), "got %v, want a closed invitation", r)
+	r = guest.runCommand("", "members")
+	s.expectf(commandsWork, r.code == exitRefused, "got %v, want that the client stays revoked", r)
 }
