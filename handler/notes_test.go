@@ -67,3 +67,15 @@ func TestMissingCommandGetsANoteWithThePath(t *testing.T) {
 		}
 	}
 }
+
+// A reload refuses an entry with a missing writable path.
+func TestSuggestedWritablePathGetsANoteIfItIsMissing(t *testing.T) {
+	folder := t.TempDir()
+	for path, want := range map[string]bool{folder: false, folder + "/new.log": true} {
+		stderr := "touch: cannot touch '" + path + "': Permission denied\n"
+		notes := entryNotes(Spec{Name: "job", LacksEntry: true}, sandbox.Result{Stderr: Output{Head: []byte(stderr)}})
+		if got := strings.Join(notes, "\n"); !strings.Contains(got, path) || strings.Contains(got, "must exist") != want {
+			t.Errorf("got the notes %q, want the path %s, and a note to create it: %t", got, path, want)
+		}
+	}
+}

@@ -108,6 +108,17 @@ func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	}
 }
 
+// A transparent gateway needs no proxy setting. It ends the handshake, or presents its own certificate.
+func TestHintNamesAGatewayThatInspectsTLS(t *testing.T) {
+	s := Session{Addr: "127.0.0.1:1", Client: &client.Client{Timeout: time.Second}, Operator: new(homedir.Client)}
+	for _, cause := range []error{rpc.ErrNoHandshake, pki.ErrForeign} {
+		err := s.ExplainCallError(transportError(connect.CodeUnavailable, cause))
+		if got := HintOf(err).String(); !strings.Contains(got, "inspects TLS") {
+			t.Errorf("%v: got the hint %q, want a gateway that inspects TLS", cause, got)
+		}
+	}
+}
+
 func isRemote(err error) bool {
 	var answer *connect.Error
 	return errors.As(err, &answer) && answer.IsRemote()
