@@ -82,9 +82,10 @@ type appliedView struct {
 
 // applyToHosts handles one host after the other, and stops at the first failure.
 func (e *env) applyToHosts(ctx context.Context, hosts []string, order site.Order) error {
-	view := applyView{IsDryRun: order.IsDryRun, Hosts: []appliedView{}, Missing: []string{}}
-	for i, host := range hosts {
-		err := e.withLaptop(ctx, host, func(_ context.Context, laptop via.Laptop) error {
+	view := applyView{IsDryRun: order.IsDryRun, Hosts: []appliedView{}}
+	var err error
+	view.Missing, err = e.visitHosts(hosts, func(host string) error {
+		return e.withLaptop(ctx, host, func(_ context.Context, laptop via.Laptop) error {
 			got, err := laptop.ApplyFiles(order)
 			if err != nil {
 				return err
@@ -96,14 +97,8 @@ func (e *env) applyToHosts(ctx context.Context, hosts []string, order site.Order
 			view.Hosts = append(view.Hosts, e.reportApplied(host, string(laptop.Membership.Node), got, order.IsDryRun))
 			return nil
 		})
-		if err != nil {
-			if view.Missing = hosts[i:]; len(view.Missing) > 1 {
-				e.warn("not tried: {}", term.SafeText(strings.Join(view.Missing[1:], ", ")))
-			}
-			return errors.Join(err, e.printJSON(view))
-		}
-	}
-	return e.printJSON(view)
+	})
+	return errors.Join(err, e.printJSON(view))
 }
 
 // reportApplied prints the text output for one host, and returns the JSON output. Each line begins with the host that

@@ -49,8 +49,7 @@ func (e *env) addClientExpiryWarning(s *session.Session, v *cluster.Health) {
 		}
 	}
 	if overdue {
-		warning := doctor.NewFinding("", problem.ClientEnds.New(s.Operator.Name, term.FormatDate(until)))
-		warning.Severity = string(problem.ClientEnds.Severity)
+		warning := doctor.NewStatusFinding(problem.ClientEnds.New(s.Operator.Name, term.FormatDate(until)))
 		v.Warnings = append(v.Warnings, warning)
 	}
 }

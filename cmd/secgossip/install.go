@@ -65,14 +65,12 @@ type installedView struct {
 
 // installOnHosts handles one host after the other, and stops at the first failure.
 func (e *env) installOnHosts(ctx context.Context, hosts []string, packages install.Packages) error {
-	view := installView{Hosts: []installedView{}, Missing: []string{}}
-	for i, host := range hosts {
+	view := installView{Hosts: []installedView{}}
+	var err error
+	view.Missing, err = e.visitHosts(hosts, func(host string) error {
 		r, err := e.installOnHost(ctx, host, packages)
 		if err != nil {
-			if view.Missing = hosts[i:]; len(view.Missing) > 1 {
-				e.warn("not tried: {}", strings.Join(view.Missing[1:], ", "))
-			}
-			return errors.Join(err, e.printJSON(view))
+			return err
 		}
 		view.Hosts = append(view.Hosts, installedView{host, r.Outcome, r.Version, r.From, r.Form})
 		if r.From != "" {
@@ -80,8 +78,9 @@ func (e *env) installOnHosts(ctx context.Context, hosts []string, packages insta
 		} else {
 			e.printText("%s: %s %s (%s)", host, r.Outcome, r.Version, r.Form)
 		}
-	}
-	return e.printJSON(view)
+		return nil
+	})
+	return errors.Join(err, e.printJSON(view))
 }
 
 func (e *env) installOnHost(ctx context.Context, host string, packages install.Packages) (install.Result, error) {

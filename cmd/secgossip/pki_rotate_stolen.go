@@ -74,8 +74,6 @@ func (e *env) addStolenRootWarning(v *cluster.Health) {
 		return // the session has reported that
 	}
 	if stolen, _ := home.ReadStolenRoot(); stolen != nil { // `pki rotate` reports a damaged file
-		warning := doctor.NewFinding("", problem.RootStolen.New())
-		warning.Severity, warning.Kind = string(problem.RootStolen.Severity), string(problem.RootStolen.Kind)
-		v.Warnings = slices.Insert(v.Warnings, 0, warning)
+		v.Warnings = slices.Insert(v.Warnings, 0, doctor.NewStatusFinding(problem.RootStolen.New()))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -32,4 +33,17 @@ func parseHosts(list string) ([]string, error) {
 		}
 	}
 	return hosts, nil
+}
+
+// visitHosts calls visit for each host, and stops at the first error. It returns that host and all later hosts.
+func (e *env) visitHosts(hosts []string, visit func(host string) error) (missing []string, err error) {
+	for i, host := range hosts {
+		if err := visit(host); err != nil {
+			if later := hosts[i+1:]; len(later) > 0 {
+				e.warn("not tried: {}", term.SafeText(strings.Join(later, ", ")))
+			}
+			return hosts[i:], err
+		}
+	}
+	return []string{}, nil // JSON shows an empty list, and not null
 }

@@ -37,10 +37,7 @@ func keeperAdvice(members []*secgossipv1.Member) []doctor.Finding {
 	if hosts < minHostsForSecondKeeper || len(keepers) != 1 {
 		return nil
 	}
-	p := problem.OneKeeper.New(keepers[0])
-	advice := doctor.NewFinding("", p)
-	advice.Severity, advice.Kind = string(p.Severity), string(p.Kind)
-	return []doctor.Finding{advice}
+	return []doctor.Finding{doctor.NewStatusFinding(problem.OneKeeper.New(keepers[0]))}
 }
 
 // sandboxNotes returns a note for each sandbox layer that some handler lacks.

@@ -55,6 +55,13 @@ func NewFinding(check string, p problem.Problem) Finding {
 	}
 }
 
+// NewStatusFinding converts a problem to a Finding for `status`, which also shows the severity and the kind.
+func NewStatusFinding(p problem.Problem) Finding {
+	f := NewFinding("", p)
+	f.Severity, f.Kind = string(p.Severity), string(p.Kind)
+	return f
+}
+
 // FormatHints replaces the next step of each finding with its formatted fix.
 func FormatHints(format func(problem.Fix) string, lists ...[]Finding) {
 	for _, list := range lists {

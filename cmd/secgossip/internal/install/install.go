@@ -61,7 +61,7 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 	if err != nil {
 		return Result{}, err
 	}
-	p, err := file.read()
+	p, err := file.readContents()
 	if err != nil {
 		return Result{}, err
 	}

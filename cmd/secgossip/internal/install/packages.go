@@ -103,8 +103,8 @@ type contents struct {
 	programHash string // empty for an rpm
 }
 
-// read reads the package, and finds the hash of its program.
-func (f packageFile) read() (c contents, err error) {
+// readContents reads the package, and finds the hash of its program.
+func (f packageFile) readContents() (c contents, err error) {
 	c.packageFile = f
 	if c.data, err = os.ReadFile(f.path); err != nil || f.form == "rpm" {
 		return c, err

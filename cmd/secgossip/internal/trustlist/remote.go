@@ -62,7 +62,7 @@ func (r *Remote) makeKeeper(root *pki.Authority, plan *Plan) error {
 
 // startKeeper opens the RPC port of the host.
 func (r *Remote) startKeeper(ctx context.Context, plan *Plan) (err error) {
-	r.Start, err = r.Laptop.StartNode(ctx, via.Setup{Node: plan.Node, IsKeeper: true, PublicIP: r.Laptop.PublicIP()})
+	r.Start, err = r.Laptop.StartNode(via.Setup{Node: plan.Node, IsKeeper: true, PublicIP: r.Laptop.PublicIP()})
 	if err != nil {
 		return problem.New(err, "the trust list holds. Fix this, and run {}",
 			problem.Here("secgossip invite {1} --role keeper --via {2}", plan.Node, r.Laptop.Destination))

@@ -102,7 +102,7 @@ func (h *Host) PublicIP() netip.Addr {
 }
 
 // findAddress returns the name or IP address at which the laptop should call the host's agent.
-func (h *Host) findAddress(_ context.Context, setup Setup) string {
+func (h *Host) findAddress(setup Setup) string {
 	if advertised := setup.Settings.Advertise; len(advertised) > 0 {
 		return stripPort(advertised[0])
 	}

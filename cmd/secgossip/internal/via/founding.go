@@ -80,7 +80,7 @@ func (l Laptop) FoundCluster(
 	if err := l.Home.StoreFounding(founding); err != nil {
 		return Result{}, err
 	}
-	return l.StartNode(ctx, setup)
+	return l.StartNode(setup)
 }
 
 // explainRootDate adds a hint if the root key of a new cluster is not valid by the laptop's clock.

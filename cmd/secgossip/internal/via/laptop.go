@@ -59,7 +59,7 @@ func (l Laptop) AddHost(
 	if err != nil {
 		return Result{}, err
 	}
-	return l.StartNode(ctx, setup)
+	return l.StartNode(setup)
 }
 
 var errOtherCluster = errors.New("belongs to another cluster")
@@ -129,8 +129,8 @@ func (l Laptop) certifyHost(root *pki.Authority, req promoteRequest) error {
 }
 
 // StartNode completes the settings of the host, and starts its agent.
-func (l Laptop) StartNode(ctx context.Context, setup Setup) (Result, error) {
+func (l Laptop) StartNode(setup Setup) (Result, error) {
 	got, err := l.callHost(request{Start: &setup})
-	addr := net.JoinHostPort(l.findAddress(ctx, setup), fmt.Sprint(got.Agent.RPCPort))
+	addr := net.JoinHostPort(l.findAddress(setup), fmt.Sprint(got.Agent.RPCPort))
 	return Result{got.Agent, homedir.Agent{Node: string(setup.Node), Addr: addr}}, err
 }
