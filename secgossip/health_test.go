@@ -141,7 +141,7 @@ func TestNodeLearnsOfItsEvictionAfterARestart(t *testing.T) {
 		time.Sleep(time.Minute)
 		d.start()
 		time.Sleep(10 * time.Second)
-		const what, how = "banned by keeper a", "`secgossip unban d` lifts the ban; then on a keeper"
+		const what, how = "banned by keeper a", "`secgossip unban d` lifts the ban; then on the laptop or a keeper"
 		d.wantShutOut("back", pki.ErrRevoked, what, how)
 
 		// With a new identity, the node assumes that the ban has ended, until a member rejects it.

@@ -25,8 +25,8 @@ func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
 	}
 	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
-	e.warn("client {} expires in {}, at {}. {}: run {} on a keeper", c.Name, left, term.FormatDate(end), advice,
-		problem.OnKeeper("secgossip pki issue client NAME --life 180d --grant GRANT --out DIR"))
+	e.warn("client {} expires in {}, at {}. {}: run {} on the laptop or a keeper",
+		c.Name, left, term.FormatDate(end), advice, problem.NewSecret)
 }
 
 // addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during
@@ -50,6 +50,9 @@ func (e *env) addClientExpiryWarning(s *session.Session, v *cluster.Health) {
 	}
 	if overdue {
 		warning := doctor.NewStatusFinding(problem.ClientEnds.New(s.Operator.Name, term.FormatDate(until)))
+		if fix := homedir.RenewLaptopHint(s.Operator); fix != nil {
+			warning.Fix = fix
+		}
 		v.Warnings = append(v.Warnings, warning)
 	}
 }

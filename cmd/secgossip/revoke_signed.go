@@ -57,7 +57,7 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 		if req.GetVerb() == "unban" {
 			effect = problem.Do("the ban of the client {} stays", req.GetName())
 		}
-		e.warn("{}: {}. On a keeper, run {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
+		e.warn("{}: {}. Call a keeper with {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
 			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), req.GetName()))
 	}
 	r.warnOfReturnedKeepers(former)
@@ -67,7 +67,7 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	invitedErr := r.checkInvited(client)
 	if r.isRecursive && clientErr != nil {
 		invitedErr = problem.New(fmt.Errorf("the identities that %s has invited stay valid", req.GetName()),
-			"on a keeper, run {}",
+			"call a keeper with {}",
 			problem.OnKeeper("secgossip {1} client {2} --with-invited", req.GetVerb(), req.GetName()))
 	}
 	return errors.Join(invitedErr, r.confirmAtKeepers(ctx, s), r.judgeRevocation(ctx, s, view, view.IsUnknown))

@@ -141,7 +141,8 @@ func reenrollHint(own *pki.Credential) problem.Fix {
 		return problem.Do("on the host with the root key, {}; then replace node/ in this home with DIR/node",
 			problem.OnRoot("secgossip pki issue node {1} --role keeper --out DIR", own.Name))
 	}
-	return problem.Do("on a keeper, {}. Here, move the home away, run {}, paste the line, and put config.yaml back",
+	return problem.Do("on the laptop or a keeper, {}. On this node, move the home away, run {}, paste the line, "+
+		"and put config.yaml back",
 		problem.OnKeeper("secgossip invite {1}", own.Name), problem.Here("secgossip enroll"))
 }
 

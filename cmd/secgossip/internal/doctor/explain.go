@@ -106,7 +106,7 @@ func (h *host) newIdentityHint() problem.Fix {
 
 // enrollAgainHint explains how to enroll this host again and keep its settings.
 func (h *host) enrollAgainHint() problem.Fix {
-	return problem.Do("on a keeper, run {}. Here, run {}, and paste the invitation",
+	return problem.Do("on the laptop or a keeper, run {}. Here, run {}, and paste the invitation",
 		problem.OnKeeper("secgossip invite {1}"), problem.Here(h.replaceHomeCommand("secgossip --home {2} enroll")),
 	).With(h.nodeName(), h.homeDir)
 }

@@ -151,12 +151,12 @@ func HintOf(err error) problem.Fix {
 		return hint
 	}
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		return problem.Do("make a client that may: {} on a keeper, then {} here",
+		return problem.Do("make a client that may: {} on the laptop or a keeper, then {} here",
 			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
 	if ExitCode(err) == ExitForbidden {
 		return problem.Do(
-			"your identity is in client/ of your home. To create another, run {} on a keeper, then {} here",
+			"your identity is in client/ of your home. For another, run {} on the laptop or a keeper, then {} here",
 			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
 	return nil
