@@ -97,7 +97,9 @@ func (r *rootRotation) showKeepers(
 	if r.Stolen != nil {
 		return r.showLastList(ctx, s, home)
 	}
-	r.Keepers = lists.NamesWhere(members, func(m rootkey.Member) (string, bool) { return m.Node, m.IsKeeper() })
+	r.Keepers = lists.NamesWhere(members, func(m rootkey.Member) (string, bool) {
+		return m.Node, m.IsKeeper() && !r.IsSkippedAndAbsent(m)
+	})
 	if home.IsRootReplacementComplete(s.Operator.Trust) && !r.isRepeat && !r.HasLaggingMember(members) {
 		return nil // no key is made or certified
 	}

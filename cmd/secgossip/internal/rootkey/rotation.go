@@ -146,6 +146,11 @@ func (r *Rotation) isAwaited(m Member) bool {
 	return !mayFollow && !slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node)
 }
 
+// IsSkippedAndAbsent reports whether --without names a member that has not answered.
+func (r *Rotation) IsSkippedAndAbsent(m Member) bool {
+	return m.report == nil && slices.Contains(r.SkippedNodes, m.Node)
+}
+
 // HasLaggingMember reports whether the rotation would wait for a member that has not confirmed the newest root key.
 func (r *Rotation) HasLaggingMember(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return !m.IsDone() && r.isAwaited(m) })

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
@@ -67,9 +68,21 @@ var errOtherCluster = errors.New("belongs to another cluster")
 // reuseHint returns the steps for a host that has the identity of another cluster.
 func reuseHint() problem.Fix {
 	return problem.Do("nothing was changed; check --via. To reuse the host, evict it from its cluster, "+
-		"and run {} on it as root. Then repeat the command",
-		problem.OnOther("test ! -e /etc/secgossip/ca/root.key.age && systemctl disable --now secgossip && "+
-			"rm -r /etc/secgossip /var/lib/secgossip"))
+		"and run {} on it as root. Then repeat the command", wipeCommand())
+}
+
+// wipeCommand returns the command that removes the identity and the state of a host, unless it has a root key.
+func wipeCommand() problem.Fix {
+	return problem.OnOther("test ! -e /etc/secgossip/ca/root.key.age && systemctl disable --now secgossip && " +
+		"rm -r /etc/secgossip /var/lib/secgossip")
+}
+
+// NewEvictedError returns the error for a host that has the identity of an evicted node.
+func (l Laptop) NewEvictedError() error {
+	node := term.SafeText(string(l.Membership.Node))
+	return problem.New(fmt.Errorf("%s is the evicted node %.64s", l.Destination, node),
+		"reinstall that host. If you still trust it, run {} on it as root instead. Then repeat the command",
+		wipeCommand())
 }
 
 // checkCluster returns an error unless the host is a node of the laptop's cluster.
@@ -97,8 +110,7 @@ func (l Laptop) checkMember(name pki.Name) error {
 	case l.Membership.Node != name:
 		return l.newWrongHostError(fmt.Errorf("is the node %.64q, and not %s", l.Membership.Node, name))
 	case l.Membership.IsEnded:
-		return problem.New(fmt.Errorf("%s is the evicted node %s", l.Destination, name),
-			"nothing was changed; reinstall that host, and repeat the command")
+		return l.NewEvictedError()
 	}
 	return nil
 }

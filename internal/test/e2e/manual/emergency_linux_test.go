@@ -39,3 +39,35 @@ func TestGuidesForTheftsWorkFromTheLaptop(t *testing.T) {
 	h.run(t, "docs/guides/root.md", nil)
 	h.onLaptop(0, "secgossip --home new-cluster members", "web-2 .*alive")
 }
+
+// The hint of `pki rotate` must repair a skipped keeper. An evicted host must not count as joined.
+func TestInviteRepairsOrRefusesAFormerMember(t *testing.T) {
+	h := newHostsWithSSH(t)
+	h.mapSecondHost()
+	const (
+		pass       = " --passphrase-file root.pass"
+		makeKeeper = "secgossip invite web-2 --role keeper --via root@198.51.100.9" + pass
+		addHost    = "secgossip invite web-3 --via deploy@192.0.2.33"
+	)
+	h.onLaptop(0, "secgossip init --cluster prod --node web-1 --create-passphrase-file root.pass --via root@203.0.113.7")
+	h.onLaptop(0, makeKeeper+" && "+addHost)
+	h["web-2"].MustRun("systemctl", "stop", "secgossip")
+	h.onLaptop(0, "secgossip pki rotate --without web-2 --new-passphrase-file root.pass"+pass,
+		"invite web-2 --role keeper --via HOST", `certify these keepers: web-1\.`)
+	h.onLaptop(3, makeKeeper, "has missed the new root key")
+	h["laptop"].Await("a repaired keeper", func() (string, bool) {
+		out, err := h["laptop"].Run("sh", "-c", "cd; export SECGOSSIP_HOME=$HOME/laptop; "+makeKeeper+" 2>&1")
+		return out, err == nil
+	})
+	h["web-2"].MustRun("systemctl", "restart", "secgossip")
+	h.onLaptop(0, "secgossip --rpc-addr web-2@198.51.100.9:7373 status --wait converged")
+	h.onLaptop(0, "secgossip --rpc-addr web-2@198.51.100.9:7373 invite client ci --grant admin | "+
+		"secgossip --home ci enroll")
+	h.onLaptop(0, "secgossip --home ci --rpc-addr web-1@203.0.113.7:7373 members")
+
+	// web-3 misses its eviction, and still counts its members.
+	h["web-3"].MustRun("nft",
+		"table ip cut { chain in { type filter hook input priority 0; th sport 7946 drop; th dport 7946 drop; }; }")
+	h.onLaptop(0, "secgossip evict web-3")
+	h.onLaptop(1, addHost, "is the evicted node web-3")
+}
