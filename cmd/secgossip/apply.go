@@ -23,7 +23,7 @@ func newApplyCmd(e *env) *cobra.Command {
 		Use:     "apply FOLDER",
 		Short:   "Copy handlers and settings to hosts, by ssh",
 		Example: "  secgossip apply site --via root@203.0.113.7,deploy@192.0.2.33",
-		Args:    usageArgs(cobra.ExactArgs(1)),
+		Args:    checkOneArgWithHosts,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp

@@ -21,7 +21,7 @@ func newInstallCmd(e *env) *cobra.Command {
 		Use:     "install PACKAGES",
 		Short:   "Install or upgrade secgossip on hosts, by ssh",
 		Example: "  secgossip install bin/packages --via root@203.0.113.7,deploy@192.0.2.33",
-		Args:    usageArgs(cobra.ExactArgs(1)),
+		Args:    checkOneArgWithHosts,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp

@@ -61,6 +61,18 @@ func isInvitationUnknown(ctx context.Context, s *session.Session, id string) boo
 	return err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis)
 }
 
+// warnOfOpenInvitations names the invitations at this keeper with which an evicted name can enroll again. An eviction
+// leaves them open, because they may be for the successor.
+func (e *env) warnOfOpenInvitations(ctx context.Context, s *session.Session, name string) {
+	answer, _ := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{}) // the getter accepts nil
+	for _, invitation := range answer.GetInvitations() {
+		if id := invitation.GetId(); invitation.GetName() == name && rpcauth.IsInvitation(id) {
+			e.warn("an invitation for {} is still open. To close it, run {}", term.SafeText(name),
+				problem.Here("secgossip evict {1}", term.SafeText(id)))
+		}
+	}
+}
+
 // openInvitationView is an invitation in the JSON output of `invite --list` and `evict`.
 type openInvitationView struct {
 	ID        string    `json:"id"`
@@ -83,16 +95,19 @@ func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView
 		ClosedReason: invitation.GetClosedReason(),
 	}
 	if view.ClosedReason != "" {
-		view.Replacement = view.buildReplacement(time.Now())
+		view.Replacement = view.buildReplacement(invitation.GetAgain(), time.Now())
 	}
 	return view
 }
 
 // buildReplacement returns the command that creates a similar invitation. It rounds the remaining time up to days. The
 // agent also sends such a command, but a stolen host could put any text there.
-func (view openInvitationView) buildReplacement(now time.Time) string {
+func (view openInvitationView) buildReplacement(isRepeat bool, now time.Time) string {
 	const day = 24 * time.Hour
 	command, name := "secgossip invite", shell.Quote(term.SafeText(strings.TrimLeft(view.Name, "-")))
+	if isRepeat {
+		return fmt.Sprintf("%s client %s --again --grant GRANT", command, name)
+	}
 	if view.Kind == pki.KindClient.String() {
 		return fmt.Sprintf("%s client %s --grant GRANT", command, name)
 	}

@@ -171,8 +171,8 @@ func (e *env) printInvitations(ctx context.Context, order invitationOrder, names
 	}
 	for _, view := range views {
 		if order.isRepeat && !view.hasHeldGrants {
-			e.warn("no client called {} has a valid token, so this invitation gives only the grants that you typed. "+
-				"To check the name, run {}", view.Name, problem.Here("secgossip pki list"))
+			e.warn("this keeper knows no client {}, or its latest token is revoked. So this invitation gives only "+
+				"the grants that you typed. To check the name, run {}", view.Name, problem.Here("secgossip pki list"))
 		}
 	}
 	e.recordChange("%d hosts were invited", len(views))

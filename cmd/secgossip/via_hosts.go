@@ -10,6 +10,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/spf13/cobra"
 )
 
 // parseHosts returns the destinations in the value of --via HOST[,HOST...], in their order and without repetitions.
@@ -33,6 +34,15 @@ func parseHosts(list string) ([]string, error) {
 		}
 	}
 	return hosts, nil
+}
+
+// checkOneArgWithHosts checks the arguments of a command with a list of hosts. A space in that list adds an argument.
+func checkOneArgWithHosts(cmd *cobra.Command, args []string) error {
+	err := usageArgs(cobra.ExactArgs(1))(cmd, args)
+	if len(args) > 1 {
+		return problem.New(err, "separate the hosts of --via by commas, without spaces")
+	}
+	return err
 }
 
 // visitHosts calls visit for each host, and stops at the first error. It returns that host and all later hosts.
