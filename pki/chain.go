@@ -113,7 +113,7 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 		return path, false, err
 	}
 	if len(certs) == 2 {
-		if issuer := t.issuer(cose.KeyID(certs[0].AuthorityKeyId)); issuer != nil {
+		if issuer := t.issuer(keyIDOf(certs[0].AuthorityKeyId)); issuer != nil {
 			if path, err := known.verifyPath([]*x509.Certificate{certs[0], issuer}); err == nil {
 				return path, false, nil
 			}
@@ -123,6 +123,14 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 		return path, true, nil
 	}
 	return nil, false, err
+}
+
+// keyIDOf converts a key id of an unverified certificate. Another length gives the zero id, which matches no key.
+func keyIDOf(raw []byte) cose.KeyID {
+	if len(raw) != len(cose.KeyID{}) {
+		return cose.KeyID{}
+	}
+	return cose.KeyID(raw)
 }
 
 // verifyPath verifies the signatures from certs[0] up to a trusted root, and returns the path including the

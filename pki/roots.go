@@ -278,7 +278,7 @@ func (t *Trust) setRootsLocked(next roots) {
 // this host has accepted an identity from it, because the old root key could create any number of issuers.
 func (t *Trust) checkIssuerSignature(by roots, issuer *x509.Certificate) error {
 	_, err := by.verifyPath([]*x509.Certificate{issuer})
-	if err == nil || !by.isFirstRootReplaced() || !t.acceptedIdentities.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
+	if err == nil || !by.isFirstRootReplaced() || !t.acceptedIdentities.hasSigner(keyIDOf(issuer.SubjectKeyId)) {
 		return err
 	}
 	if _, former := by.verifyUnderReplacedRoot([]*x509.Certificate{issuer}); former != nil {

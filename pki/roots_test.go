@@ -2,11 +2,13 @@ package pki
 
 import (
 	"bytes"
+	"crypto/ed25519"
 	cryptorand "crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -404,4 +406,50 @@ func TestExpiredSuccessorIsRefused(t *testing.T) {
 	if added, err := c.trust.AddIssuer(ended, testNow); added || !errors.Is(err, ErrExpired) || len(c.trust.rootsNow().list) != 1 {
 		t.Errorf("got %v, %v, want %v", added, err, ErrExpired)
 	}
+}
+
+// After a replacement, key ids select a stored issuer before any signature is verified. A peer chooses their length.
+func TestKeyIDOfAnotherLengthIsRefusedAfterAReplacement(t *testing.T) {
+	s := newSuccession(t)
+	s.addCertificates(t, s.trust, s.retirement)
+	key := testKey(seedSpare)
+	for _, length := range []int{0, 1, 15, 17, 20} {
+		id := bytes.Repeat([]byte{1}, length)
+		template := &x509.Certificate{SubjectKeyId: id, AuthorityKeyId: id, NotAfter: testNow.Add(time.Hour)}
+		raw, err := x509.CreateCertificate(cryptorand.Reader, template, template, key.Public(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if added, err := s.trust.AddIssuer(raw, testNow); added || err == nil {
+			t.Errorf("issuer with an id of %d bytes: got %t, %v, want an error", length, added, err)
+		}
+		chain := mustParseAll(t, [][]byte{raw, s.issuerDER})
+		if _, err := s.trust.VerifyChain(chain, testNow, KindClient); err == nil {
+			t.Errorf("chain with an id of %d bytes: got no error", length)
+		}
+	}
+}
+
+// A peer sends certificates before it is authenticated. A replaced root key adds further paths to their verification.
+func FuzzChangedCertificateIsRefusedAfterAReplacement(f *testing.F) {
+	s := newSuccession(f)
+	s.addCertificates(f, s.trust, s.retirement)
+	for _, raw := range [][]byte{mustNode(f, s.issuer).Chain[0], s.rootDER, s.reissuedIssuer, s.link, s.retirement} {
+		f.Add(raw)
+	}
+	issuer := mustParse(f, s.issuerDER)
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		cert, err := x509.ParseCertificate(raw)
+		if err != nil {
+			return
+		}
+		isGenuine := slices.ContainsFunc([]*Authority{s.root, s.nextRoot, s.issuer}, func(by *Authority) bool {
+			return ed25519.Verify(by.Signer().Public().(ed25519.PublicKey), cert.RawTBSCertificate, cert.Signature)
+		})
+		added, _ := s.trust.AddIssuer(raw, testNow)
+		_, err = s.trust.VerifyChain([]*x509.Certificate{cert, issuer}, testNow, KindNode)
+		if (added || err == nil) && !isGenuine {
+			t.Errorf("got that %x is accepted, want an error", raw)
+		}
+	})
 }
