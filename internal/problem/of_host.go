@@ -103,7 +103,7 @@ var (
 		Code: "root-missed", Severity: Critical, Kind: Keys,
 		Text:  "keeper {1} was absent when the root key was replaced, so clients refuse it",
 		Cause: "the new root key has signed only the issuing keys of the keepers that answered",
-		Fix: Do("issue it again with the new root key: {}",
+		Fix: Do("renew its issuing key from the machine with the root key: {}",
 			OnRoot("secgossip pki issue node {1} --role keeper --out - | ssh root@HOST secgossip enroll --start")),
 	})
 	LocalGroupMissing = declare(Declaration{

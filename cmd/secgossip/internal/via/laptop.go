@@ -36,6 +36,11 @@ func (l Laptop) AddHost(
 	if err := l.checkMember(setup.Node); isMember && err != nil {
 		return Result{}, err
 	}
+	if setup.IsKeeper && isMember {
+		if err := l.sendRoots(); err != nil {
+			return Result{}, err
+		}
+	}
 	enrollHost := func() error {
 		if isMember {
 			return nil
@@ -61,6 +66,16 @@ func (l Laptop) AddHost(
 		return Result{}, err
 	}
 	return l.StartNode(setup)
+}
+
+// sendRoots sends the root certificates to a member. If it has missed a new root key, it no longer reports a keeper.
+func (l Laptop) sendRoots() error {
+	roots, err := l.Home.ReadRoots()
+	if err != nil {
+		return err
+	}
+	_, err = l.callHost(request{Roots: roots})
+	return err
 }
 
 var errOtherCluster = errors.New("belongs to another cluster")

@@ -88,7 +88,7 @@ func (s *Server) installIssuer(ctx context.Context, req *promoteRequest, options
 	}()
 	issuer := homedir.CertifiedIssuer{Key: s.issuingKey, Chain: req.Chain}
 	if req.Bundle == nil {
-		return s.Home.Promote(issuer, options, time.Now())
+		return s.Home.Promote(issuer, s.roots, options, time.Now())
 	}
 	order := homedir.NodeOrder{Name: req.Node, Life: req.Life}
 	if order.Config, err = s.findMissingSettings(req.Setup); err != nil {

@@ -54,16 +54,14 @@ func TestInviteRepairsOrRefusesAFormerMember(t *testing.T) {
 	h["web-2"].MustRun("systemctl", "stop", "secgossip")
 	h.onLaptop(0, "secgossip pki rotate --without web-2 --new-passphrase-file root.pass"+pass,
 		"invite web-2 --role keeper --via HOST", `certify these keepers: web-1\.`)
-	h.onLaptop(3, makeKeeper, "has missed the new root key")
-	h["laptop"].Await("a repaired keeper", func() (string, bool) {
-		out, err := h["laptop"].Run("sh", "-c", "cd; export SECGOSSIP_HOME=$HOME/laptop; "+makeKeeper+" 2>&1")
-		return out, err == nil
-	})
+	h.onLaptop(0, makeKeeper, "web-2: joined")
+	h.onLaptop(0, "secgossip invite web-1 --role keeper --via root@203.0.113.7") // needs no passphrase
 	h["web-2"].MustRun("systemctl", "restart", "secgossip")
 	h.onLaptop(0, "secgossip --rpc-addr web-2@198.51.100.9:7373 status --wait converged")
 	h.onLaptop(0, "secgossip --rpc-addr web-2@198.51.100.9:7373 invite client ci --grant admin | "+
 		"secgossip --home ci enroll")
 	h.onLaptop(0, "secgossip --home ci --rpc-addr web-1@203.0.113.7:7373 members")
+	h["web-2"].MustRun("secgossip", "keys", "rotate") // the former client of that host has ended
 
 	// web-3 misses its eviction, and still counts its members.
 	h["web-3"].MustRun("nft",
