@@ -96,3 +96,11 @@ func TestHintsWithTheRootKeyFitTheHome(t *testing.T) {
 		t.Errorf("got %d commands with the root key, want at least 6", count)
 	}
 }
+
+func TestLaptopReadsTheRunsOfAHostItself(t *testing.T) {
+	fix := problem.Do("on web-2: {} shows its output", problem.OnOther("secgossip handlers runs")).ForLaptop()
+	got := (&env{homeDir: "prod"}).localizeHint(fix)
+	if want := "on web-2: `secgossip --home prod handlers runs --node NAME` shows its output"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

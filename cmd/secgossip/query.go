@@ -162,11 +162,11 @@ func queryError(missing []string, unanswered []unansweredView) error {
 		err = fmt.Errorf("%w: %s; %w", session.ErrNotReached, strings.Join(missing, ", "), err)
 	}
 	mayNeedTime := func(v unansweredView) bool { return v.Reason != unansweredReasons[client.Failed][0] }
+	listRuns := problem.Here("secgossip handlers runs --node NAME")
 	if !slices.ContainsFunc(unanswered, mayNeedTime) {
-		return problem.New(err, "on these hosts, {} shows the results", problem.OnOther("secgossip handlers runs"))
+		return problem.New(err, "{} shows the results", listRuns)
 	}
-	return problem.New(err, "a longer --timeout gives their handlers more time; on these hosts, {} shows the results",
-		problem.OnOther("secgossip handlers runs"))
+	return problem.New(err, "a longer --timeout gives their handlers more time; {} shows the results", listRuns)
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ForLaptop returns the fix for a home that has a client and no node. A fix names the commands for a root key on a
-// host, because agents also send fixes. ForLaptop replaces these commands with the commands of a laptop.
+// ForLaptop returns the fix for a home that has a client and no node. A fix names the commands for a host, because
+// agents also send fixes. ForLaptop replaces these commands with the commands of a laptop.
 func (f Fix) ForLaptop() Fix {
 	f = slices.Clone(f)
 	for i, part := range f {
@@ -23,6 +23,8 @@ func findLaptopCommand(words []string) string {
 	switch {
 	case node > 0 && words[node-1] == "issue" && slices.Contains(words, "keeper"):
 		return "secgossip invite " + words[node+1] + " --role keeper --via HOST"
+	case slices.Equal(words, []string{"secgossip", "handlers", "runs"}):
+		return "secgossip handlers runs --node NAME"
 	case file < 0 || file+1 == len(words):
 		return ""
 	case slices.Contains(words, "renew"): // a new root key renews the issuing keys of all keepers
