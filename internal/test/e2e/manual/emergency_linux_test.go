@@ -63,6 +63,11 @@ func TestInviteRepairsOrRefusesAFormerMember(t *testing.T) {
 	h.onLaptop(0, "secgossip --home ci --rpc-addr web-1@203.0.113.7:7373 members")
 	h["web-2"].MustRun("secgossip", "keys", "rotate") // the former client of that host has ended
 
+	// web-4 is off during its eviction.
+	h.onLaptop(0, "secgossip invite web-4 --via root@198.51.100.77")
+	h["web-4"].MustRun("systemctl", "stop", "secgossip")
+	h.onLaptop(1, "secgossip evict web-4 && secgossip invite web-4 --via root@198.51.100.77", "is the evicted node web-4")
+
 	// web-3 misses its eviction, and still counts its members.
 	h["web-3"].MustRun("nft",
 		"table ip cut { chain in { type filter hook input priority 0; th sport 7946 drop; th dport 7946 drop; }; }")
