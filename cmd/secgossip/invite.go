@@ -48,7 +48,8 @@ func newInviteCmd(e *env) *cobra.Command {
 				}
 				return e.callAgent(cmd.Context(), e.listInvitations)
 			}
-			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && (len(grants) > 0 || order.isRepeat) {
+			isKind := len(args) > 1 && args[0] == "client" && !client
+			if isKind && (len(grants) > 0 || order.isRepeat) {
 				client, args = true, args[1:]
 			} else if isKind {
 				e.warn("this invites a host that is called client, too. To invite a client, list its permissions with " +

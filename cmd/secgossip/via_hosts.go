@@ -6,11 +6,12 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/spf13/cobra"
+
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/spf13/cobra"
 )
 
 // parseHosts returns the destinations in the value of --via HOST[,HOST...], in their order and without repetitions.

@@ -66,7 +66,8 @@ func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	h.runQuickStart(t)
 	h.runSections(t, page, nil, "When a release is broken", "Roll back", "Try a release on one host")
-	h.run(t, "docs/guides/add-host.md", nil)
+	h["web-1"].MustRun("sh", "-c", "secgossip invite web-4 | ssh root@$0 secgossip enroll --start --advertise $0",
+		addresses["web-4"])
 	h.runSections(t, page, []string{"web-4"}, "Set up each host", "A new host")
 	h.runSections(t, "docs/guides/first-host.md", nil, "Open the RPC port")
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client job --grant event:deploy --out job --rpc-addr "+
