@@ -26,7 +26,7 @@ func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	}
 	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
 	e.warn("client {} expires in {}, at {}. {}: run {} on the laptop or a keeper",
-		c.Name, left, term.FormatDate(end), advice, problem.NewSecret)
+		c.Name, left, term.FormatDate(end), advice, problem.SecretCommand)
 }
 
 // addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during

@@ -3,7 +3,6 @@ package service
 import (
 	"crypto/ed25519"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -72,7 +71,7 @@ func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
 }
 
 func (r *revocationTarget) isToken() bool {
-	return strings.HasPrefix(r.name, string(rpcauth.TokenName("")))
+	return isTokenName(r.name)
 }
 
 // chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity

@@ -11,8 +11,8 @@ import (
 // It writes that file in its state directory, because the home may be read-only. Certificates in a separate
 // state directory count only if a root CA from the home's bundle has signed them.
 
-// currentBundle returns the home's trust bundle, merged with the bundle in the default state directory.
-func (h Home) currentBundle() ([]byte, error) {
+// CurrentBundle returns the home's trust bundle, merged with the bundle in the default state directory.
+func (h Home) CurrentBundle() ([]byte, error) {
 	bundle, err := h.readBundle()
 	if dir := h.StateDir(""); err == nil && dir != h.DefaultStateDir() {
 		bundle = mergeStateBundle(bundle, dir)

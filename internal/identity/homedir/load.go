@@ -424,7 +424,7 @@ const maxBundle = 64 << 10
 // plainBundle returns the current bundle as plain PEM that other programs can read, and its trust. New homes
 // receive this form.
 func (h Home) plainBundle() ([]byte, *pki.Trust, error) {
-	bundle, err := h.currentBundle()
+	bundle, err := h.CurrentBundle()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -437,7 +437,7 @@ func (h Home) plainBundle() ([]byte, *pki.Trust, error) {
 }
 
 func (h Home) loadTrust() (*pki.Trust, error) {
-	bundle, err := h.currentBundle()
+	bundle, err := h.CurrentBundle()
 	if err != nil {
 		return nil, err
 	}

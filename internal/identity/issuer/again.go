@@ -61,15 +61,23 @@ func isLaterToken(token, other *rpcauth.Token) bool {
 	return token.NotBefore.After(other.NotBefore)
 }
 
-// findValidToken returns the name of the latest token of the client that has this name. It returns "" if this host has
-// no such token, or if the token is revoked.
-func (i *Issuer) findValidToken(kind pki.Kind, name pki.Name, now time.Time) (pki.Name, error) {
+// findLatestToken returns the latest token of the valid client that has this name, or nil if this host lacks it.
+func (i *Issuer) findLatestToken(name pki.Name, now time.Time) (*rpcauth.Token, error) {
 	holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now)
-	if kind != pki.KindClient || holder == nil {
-		return "", nil
+	if holder == nil {
+		return nil, nil
 	}
 	tokens, err := i.readLatestTokens()
-	token := tokens[clientID{name, holder.Key}]
+	return tokens[clientID{name, holder.Key}], err
+}
+
+// findValidToken returns the name of the latest token of a client. It returns "" for a node, and if the token is
+// missing or revoked.
+func (i *Issuer) findValidToken(kind pki.Kind, name pki.Name, now time.Time) (pki.Name, error) {
+	if kind != pki.KindClient {
+		return "", nil
+	}
+	token, err := i.findLatestToken(name, now)
 	if err != nil || token == nil || token.CheckRevoked(i.authority.Trust()) != nil {
 		return "", err
 	}
@@ -91,11 +99,7 @@ func (i *Issuer) findEndedToken(open invitation, now time.Time) Closure {
 // keepLifetime gives the request of a valid client the lifetime of its latest token. It does not change the request of
 // a new client.
 func (i *Issuer) keepLifetime(request *rpcauth.TokenRequest, now time.Time) error {
-	if i.enrollmentBook.All().Holder(request.Subject, i.authority.Trust(), now) == nil {
-		return nil
-	}
-	tokens, err := i.readLatestTokens()
-	former := tokens[clientID{request.Subject, enrollments.Key(request.Key)}]
+	former, err := i.findLatestToken(request.Subject, now)
 	if err != nil || former == nil {
 		return err
 	}

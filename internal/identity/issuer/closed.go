@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -26,10 +27,7 @@ func (i *Issuer) findClosure(open invitation, now time.Time) Closure {
 		i.isRevoked(pki.Issuance{Kind: open.Kind, Name: open.Name, NotBefore: time.Unix(open.Ends, 0)}) {
 		return Closure{open.Name, fmt.Sprintf("%s is banned", open.Name)}
 	}
-	if open.Hosts == 0 {
-		return i.findEndedToken(open, now)
-	}
-	return i.findEvictedHost(open)
+	return cmp.Or(i.findEndedToken(open, now), i.findEvictedHost(open))
 }
 
 // findEvictedHost returns a closure if a host that has enrolled with a shared invitation was evicted.

@@ -70,7 +70,7 @@ func (l Laptop) AddHost(
 
 // sendRoots sends the root certificates to a member. If it has missed a new root key, it no longer reports a keeper.
 func (l Laptop) sendRoots() error {
-	roots, err := l.Home.ReadRoots()
+	roots, err := l.Home.CurrentBundle()
 	if err != nil {
 		return err
 	}
