@@ -1,0 +1,3 @@
+# Use the user and the proxy_cache_path of your nginx.conf. handlers/purge names the same folder.
+handlers:
+- {name: purge, user: www-data, writable: [/var/cache/nginx]}
