@@ -14,12 +14,19 @@ import (
 
 // copyPermissions gives path the owner, group and mode of the file that it replaces. A failed chown is an
 // error only if the file's group would lose read access.
+//
+// Threat L07: it uses a descriptor, because the new owner could replace path with a link before the chmod.
 func copyPermissions(path string, former fs.FileInfo) error {
-	owner, mode := former.Sys().(*syscall.Stat_t), former.Mode().Perm()
-	if err := os.Chown(path, int(owner.Uid), int(owner.Gid)); err != nil && mode&0o040 != 0 && mode&0o004 == 0 {
+	file, err := openNonblocking(path)
+	if err != nil {
 		return err
 	}
-	return os.Chmod(path, mode)
+	defer file.Close()
+	owner, mode := former.Sys().(*syscall.Stat_t), former.Mode().Perm()
+	if err := file.Chown(int(owner.Uid), int(owner.Gid)); err != nil && mode&0o040 != 0 && mode&0o004 == 0 {
+		return err
+	}
+	return file.Chmod(mode)
 }
 
 // hasTrustedOwner reports whether a file belongs to root or the current user.

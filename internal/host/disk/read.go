@@ -1,0 +1,39 @@
+package disk
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"syscall"
+)
+
+// maxUntrustedFile limits ReadUntrusted, in bytes, because a sparse file could exhaust the reader's memory.
+const maxUntrustedFile = 64 << 20
+
+// ErrNotRegular is returned if ReadUntrusted finds a symbolic link, a named pipe, a device or a folder.
+var ErrNotRegular = errors.New("not a regular file")
+
+// ReadUntrusted reads a regular file in a folder that a less privileged user can change.
+//
+// Threat L07: on Unix, it follows no symbolic link in the last part of path, and does not wait for a named pipe.
+func ReadUntrusted(path string) ([]byte, error) {
+	file, err := openNonblocking(path)
+	if errors.Is(err, syscall.ELOOP) {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: ErrNotRegular}
+	}
+	if info.Size() > maxUntrustedFile {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: syscall.EFBIG}
+	}
+	return io.ReadAll(io.LimitReader(file, info.Size()))
+}
