@@ -70,6 +70,9 @@ func probe() {
 	read("node/keyring.age")
 	note("write state/new", os.WriteFile(filepath.Join(at, "state", "new"), nil, 0o600))
 	read("state/new")
+	// Commands of root read the files in state/.
+	note("make a link in state/", os.Symlink(trial.ForeignFile, filepath.Join(at, "state", "link")))
+	note("make a named pipe in state/", unix.Mkfifo(filepath.Join(at, "state", "pipe"), 0o600))
 	note("write node/new", os.WriteFile(filepath.Join(at, "node", "new"), nil, 0o600))
 	note("write runner/new", os.WriteFile(filepath.Join(at, "runner", "new"), nil, 0o600))
 	note("write ca/new", os.WriteFile(filepath.Join(at, "ca", "new"), nil, 0o600))
@@ -229,7 +232,7 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 					t.Errorf("%s: got %q, want it to succeed: %t", what, problem, allowed)
 				}
 			}
-			if len(got) != len(may)+len(privateFiles)+19 {
+			if len(got) != len(may)+len(privateFiles)+21 {
 				t.Errorf("%d things were tried: %v", len(got), got)
 			}
 			if left, err := os.ReadFile(foreign); string(left) != "text" {

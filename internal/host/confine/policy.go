@@ -7,7 +7,7 @@ package confine
 
 // Policy lists the rights that a confined process keeps. The zero value is the strictest policy.
 type Policy struct {
-	// CanRunPrograms allows execve(2), and the harmless calls that only other programs need.
+	// CanRunPrograms allows execve(2), and the calls that only other programs need, such as symlink(2).
 	CanRunPrograms bool
 	// CanUseNetwork allows internet and netlink sockets. Unix sockets are always allowed.
 	CanUseNetwork bool

@@ -39,9 +39,12 @@ var deniedCalls = []uintptr{
 	unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
 }
 
-// programCalls are the system calls that the filter refuses unless Policy.CanRunPrograms is set.
+// programCalls are the system calls that the filter refuses unless Policy.CanRunPrograms is set. archProgramCalls
+// adds the calls of the current architecture.
 var programCalls = []uintptr{
 	unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_UNSHARE, unix.SYS_PERSONALITY, unix.SYS_NAME_TO_HANDLE_AT,
+	// Threat L07: commands of root read state/. Without Landlock, only the filter forbids links and pipes there.
+	unix.SYS_SYMLINKAT, unix.SYS_MKNODAT,
 }
 
 // lastKnownCall is the highest system call that was reviewed for deniedCalls. The filter answers higher
@@ -62,7 +65,7 @@ const (
 func (p Policy) buildFilter(hasListener bool) filter {
 	denied := slices.Concat(deniedCalls, archDeniedCalls)
 	if !p.CanRunPrograms {
-		denied = append(denied, programCalls...)
+		denied = slices.Concat(denied, programCalls, archProgramCalls)
 	}
 	var f filter
 	// Check the architecture first, because a program can switch to another architecture with different call numbers.
@@ -96,6 +99,15 @@ func (p Policy) buildFilter(hasListener bool) filter {
 		}
 		f.allowOnly(families...)
 	})
+	if hasListener {
+		// Threat L08: the newest listener decides, so a program could allow its own sockets. The kernel refuses a
+		// second listener with EBUSY, but only while the first listener is open.
+		f.addWhen(unix.BPF_JEQ, unix.SYS_SECCOMP, func() {
+			f.loadField(dataArgument + 8)
+			f.addWhen(unix.BPF_JSET, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER, func() { f.refuseCall(unix.EBUSY) })
+			f.allowCall()
+		})
+	}
 	f.addWhen(unix.BPF_JEQ, unix.SYS_PERSONALITY, func() { f.allowOnly(0, personalityQuery) })
 	if p.isTruncationRefused() {
 		f.refuseTruncation()

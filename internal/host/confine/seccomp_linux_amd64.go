@@ -8,3 +8,5 @@ const nativeArch = unix.AUDIT_ARCH_X86_64
 func OpenCalls() []OpenCall { return []OpenCall{{unix.SYS_OPENAT, 2}, {unix.SYS_OPEN, 1}} }
 
 var archDeniedCalls = []uintptr{unix.SYS_IOPERM, unix.SYS_IOPL, unix.SYS_MODIFY_LDT, unix.SYS_USELIB}
+
+var archProgramCalls = []uintptr{unix.SYS_SYMLINK, unix.SYS_MKNOD}

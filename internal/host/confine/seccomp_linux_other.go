@@ -9,4 +9,4 @@ const nativeArch = 0
 // OpenCalls returns nil, because this architecture has no filter.
 func OpenCalls() []OpenCall { return nil }
 
-var archDeniedCalls []uintptr
+var archDeniedCalls, archProgramCalls []uintptr
