@@ -50,12 +50,12 @@ installed: ## Packages make a bare host a member, in a minute
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
 	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages
 
-# The packages of FORMER get a low version, because they are built without git.
-FORMER := 2c3b2baf
+# The packages of LAST_RELEASE get a low version, because they are built without git.
+LAST_RELEASE := 7ed7d0f5
 
 .PHONY: upgrades
 upgrades: ## `secgossip install` upgrades the last release, also after faults; needs root
-	@set -e; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(FORMER) | tar -xf - -C "$$source"; \
+	@set -e; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(LAST_RELEASE) | tar -xf - -C "$$source"; \
 	$(MAKE) --no-print-directory -C "$$source" package ARCHITECTURES=$(OWN) CLIENTS= VERSION=0.0.1; \
 	mkdir -p bin; rm -rf bin/former; mv "$$source/bin/packages" bin/former
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
