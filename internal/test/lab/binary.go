@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -57,17 +58,19 @@ func (b *Binary) build(ctx context.Context) (err error) {
 		return err
 	}
 	b.path = filepath.Join(b.folder, "secgossip")
+	var source string
+	if b.Commit == "" {
+		if source, err = readSourceFolders(ctx); err != nil {
+			return err
+		}
+	}
 	var build *exec.Cmd
 	if built := os.Getenv(programsVariable); b.Commit == "" && built != "" {
 		// Other users may have no access to that folder.
 		build = exec.CommandContext(ctx, "cp", built+"/secgossip", built+"/secgossip-shim", b.folder)
 	} else if b.Commit == "" {
-		module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
-		if err != nil {
-			return err
-		}
 		build = exec.CommandContext(ctx, "make", "build", "BIN="+b.folder)
-		build.Dir = filepath.Dir(string(module))
+		build.Dir = source
 	} else {
 		// -trimpath lets the build cache reuse packages that were compiled in another folder.
 		build = exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", b.path, "./cmd/secgossip")
@@ -82,6 +85,22 @@ func (b *Binary) build(ctx context.Context) (err error) {
 		return errors.Join(err, errors.New(string(said)))
 	}
 	return nil
+}
+
+// readSourceFolders opens each folder of the module, and returns the module's path. `go test` repeats a passed test
+// only if a file that the test itself has opened changes, and it does not see the files that a child process reads.
+func readSourceFolders(ctx context.Context) (string, error) {
+	module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", err
+	}
+	root := filepath.Dir(string(module))
+	return root, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && (path == filepath.Join(root, ".git") || path == filepath.Join(root, "bin")) {
+			return fs.SkipDir
+		}
+		return err
+	})
 }
 
 // Run runs the tests, removes the program and returns the exit code. Call it from TestMain.
