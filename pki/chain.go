@@ -80,7 +80,7 @@ func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]
 	for end > 1 && isRoot(certs[end-1]) {
 		end--
 	}
-	if end > maxPeerChainLength || len(certs)-end > maxRootChainLength {
+	if end == 0 || end > maxPeerChainLength || len(certs)-end > maxRootChainLength {
 		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d",
 			ErrProfile, len(certs), maxPeerChainLength)
 	}
@@ -92,7 +92,8 @@ func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]
 			continue
 		}
 		if _, err := t.addRoot(cert, now); err != nil {
-			return nil, fmt.Errorf("certificate chain %w: it contains an unrelated root: %w", ErrProfile, err)
+			// Do not wrap err. Callers take ErrExpired and ErrSignerRevoked as proof of a genuine leaf.
+			return nil, fmt.Errorf("certificate chain %w: it contains an unrelated root: %v", ErrProfile, err)
 		}
 	}
 	return certs[:end], nil

@@ -185,6 +185,10 @@ func (s subject) checkSubject(cert *x509.Certificate) error {
 	if cert.SerialNumber.Sign() <= 0 {
 		return errors.New("the serial number is not positive")
 	}
+	// Later code converts the id to an array. Only a self-signed root has none.
+	if n := len(cert.AuthorityKeyId); n != cose.KeyIDSize && (n > 0 || s.class != classRoot) {
+		return errors.New("authority key id missing or wrong")
+	}
 	if !bytes.Equal(cert.RawSubject, s.distinguishedName()) {
 		return errors.New("the subject is not that of its SPIFFE id")
 	}

@@ -134,6 +134,9 @@ func (g *Gate) decide(r *http.Request) decision {
 		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooManyFailures)
 		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d
+	case d.principal == nil:
+		refuse(Unauthenticated, string(Unauthenticated), err)
+		return d
 	case errors.Is(err, pki.ErrNotListed) && !(exists && rule.Anyone):
 		// The caller has proven its certificate and token, so it may learn the reason.
 		refuse(Unauthenticated,
