@@ -277,6 +277,10 @@ func (t *Trust) setRootsLocked(next roots) {
 // checkIssuerSignature verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if
 // this host has accepted an identity from it, because the old root key could create any number of issuers.
 func (t *Trust) checkIssuerSignature(by roots, issuer *x509.Certificate) error {
+	// Threat K18: signers are found by key id, issuers first. Such an issuer would stand in for the root key.
+	if by.findRoot(issuer.SubjectKeyId) >= 0 {
+		return fmt.Errorf("certificate of an issuer %w: it has the key of a root", ErrProfile)
+	}
 	_, err := by.verifyPath([]*x509.Certificate{issuer})
 	if err == nil || !by.isFirstRootReplaced() || !t.acceptedIdentities.hasSigner(keyIDOf(issuer.SubjectKeyId)) {
 		return err
