@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/private"
 )
 
 // maxPeerChainLength is the maximum length of a peer's chain without roots: a leaf and its issuer.
@@ -21,55 +23,95 @@ const maxPeerChainLength = 2
 // except certificates that root keys have signed for each other. Errors wrap ErrForeign, ErrProfile,
 // ErrExpired, ErrNotYetValid, ErrRevoked, ErrSignerRevoked, or ErrMismatch if the leaf is of another kind.
 func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind) (Identity, error) {
-	id, err := t.verifyChain(certs, now)
+	chain, err := t.checkSignatures(certs, now)
+	if err == nil {
+		err = cmp.Or(chain.Standing(now), chain.checkKind(kind))
+	}
 	if err != nil {
 		return Identity{}, err
 	}
-	if id.Kind != kind {
-		return Identity{}, fmt.Errorf("%w: a certificate of %s %q, but expected a %s",
-			ErrMismatch, id.Kind, id.Name, kind)
-	}
-	return id, nil
+	return chain.Identity, nil
 }
 
-func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity, error) {
+// signedChain is a chain whose signatures lead to a root key of the cluster, which may be a replaced key. Only
+// checkSignatures makes one. Code that serves a refused peer must have a signedChain: no error proves a signature.
+type signedChain struct {
+	Identity
+
+	trust          *Trust
+	path           []*x509.Certificate // from the leaf to the root
+	isRootReplaced bool
+}
+
+// moduleCalls has the methods of a Trust that serve only this module.
+type moduleCalls struct{ trust *Trust }
+
+type trustPart = private.Part[moduleCalls]
+
+// CheckNodeSignatures is the first half of VerifyChain for a node. The second half is the method Standing.
+func (m moduleCalls) CheckNodeSignatures(certs []*x509.Certificate, now time.Time) (*signedChain, error) {
+	chain, err := m.trust.checkSignatures(certs, now)
+	if err == nil {
+		err = chain.checkKind(KindNode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return chain, nil
+}
+
+// checkSignatures verifies the signatures and the profiles of a chain.
+func (t *Trust) checkSignatures(certs []*x509.Certificate, now time.Time) (*signedChain, error) {
 	certs, err := t.learnAndStripRoots(certs, now)
 	if err != nil {
-		return Identity{}, err
+		return nil, err
 	}
 	path, replaced, err := t.pathOf(certs)
 	if err != nil {
-		return Identity{}, err
+		return nil, err
 	}
 	id, err := IdentityOf(path[0], t.name)
 	if err != nil {
-		return Identity{}, err
+		return nil, err
 	}
 	if len(path) == 3 {
 		if _, err := t.checkIssuer(path[1]); err != nil {
-			return Identity{}, err
+			return nil, err
 		}
 	}
-	chain := path[:len(path)-1]
-	if replaced {
+	return &signedChain{id, t, path, replaced}, nil
+}
+
+func (c *signedChain) checkKind(kind Kind) error {
+	if c.Kind != kind {
+		return fmt.Errorf("%w: a certificate of %s %q, but expected a %s", ErrMismatch, c.Kind, c.Name, kind)
+	}
+	return nil
+}
+
+// Standing returns why the identity is refused now, or nil. It verifies no signature. Errors wrap ErrExpired,
+// ErrNotYetValid, ErrRevoked or ErrSignerRevoked.
+func (c *signedChain) Standing(now time.Time) error {
+	chain, path := c.path[:len(c.path)-1], c.path
+	if c.isRootReplaced {
 		path = chain // skip the root, which expired when it was replaced
 	}
 	for _, cert := range path {
 		if err := checkCertificateTime(cert, now); err != nil {
-			return Identity{}, fmt.Errorf("certificate of %q %w", cert.Subject.CommonName, err)
+			return fmt.Errorf("certificate of %q %w", cert.Subject.CommonName, err)
 		}
 	}
-	// Revocation is checked last. So ErrRevoked implies a valid certificate, and the peer may learn the reason.
-	switch err = t.CheckIssuance(t.chainIssuance(chain, id)); {
-	case id.Kind == KindNode && err == nil:
-		err = t.checkChainSigner(chain, id)
-	case id.Kind == KindClient && errors.Is(err, ErrNotListed):
+	err := c.trust.CheckIssuance(c.trust.chainIssuance(chain, c.Identity))
+	switch {
+	case c.Kind == KindNode && err == nil:
+		err = c.trust.checkChainSigner(chain, c.Identity)
+	case c.Kind == KindClient && errors.Is(err, ErrNotListed):
 		err = nil // a client also needs a token, and the trust lists are applied to that token
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
+		return fmt.Errorf("certificate of %s %q %w", c.Kind, c.Name, err)
 	}
-	return id, nil
+	return nil
 }
 
 // learnAndStripRoots returns the chain without the root certificates at its end. It adds unknown roots that a known
@@ -92,7 +134,7 @@ func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]
 			continue
 		}
 		if _, err := t.addRoot(cert, now); err != nil {
-			// Do not wrap err. Callers take ErrExpired and ErrSignerRevoked as proof of a genuine leaf.
+			// Do not wrap err. Its ErrExpired or ErrRootReplaced would seem to describe the leaf.
 			return nil, fmt.Errorf("certificate chain %w: it contains an unrelated root: %v", ErrProfile, err)
 		}
 	}

@@ -25,12 +25,15 @@ func (t *Trust) ServerTLS(own func() (*tls.Certificate, error), accept []Kind, n
 	// would add a second verifier that knows neither Tolerance nor the profile.
 	config.ClientAuth = tls.RequireAnyClientCert
 	config.VerifyConnection = func(state tls.ConnectionState) error {
-		id, err := t.verifyChain(state.PeerCertificates, now())
+		peer, err := t.checkSignatures(state.PeerCertificates, now())
+		if err == nil {
+			err = peer.Standing(now())
+		}
 		if err != nil {
 			return err
 		}
-		if !slices.Contains(accept, id.Kind) {
-			return fmt.Errorf("%w: a certificate of %s %q is not for this listener", ErrMismatch, id.Kind, id.Name)
+		if !slices.Contains(accept, peer.Kind) {
+			return fmt.Errorf("%w: a certificate of %s %q is not for this listener", ErrMismatch, peer.Kind, peer.Name)
 		}
 		return nil
 	}

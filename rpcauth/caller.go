@@ -87,7 +87,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	if headerErr != nil {
 		return nil, caller.Name, headerErr
 	}
-	if tokenErr != nil && !errors.Is(tokenErr, pki.ErrSignerRevoked) {
+	if token == nil {
 		return nil, caller.Name, tokenErr
 	}
 	if !token.Key.Equal(caller.Key) {

@@ -124,7 +124,7 @@ func (g *Gate) decide(r *http.Request) decision {
 		switch {
 		case err == nil:
 			return checkPassed
-		case errors.Is(err, pki.ErrSignerRevoked):
+		case d.principal != nil:
 			return checkSignerRevoked
 		}
 		return checkFailed
@@ -134,15 +134,13 @@ func (g *Gate) decide(r *http.Request) decision {
 		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooManyFailures)
 		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d
-	case d.principal == nil:
-		refuse(Unauthenticated, string(Unauthenticated), err)
-		return d
-	case errors.Is(err, pki.ErrNotListed) && !(exists && rule.Anyone):
+	case d.principal != nil && (err == nil || exists && rule.Anyone): // admitted
+	case d.principal != nil && errors.Is(err, pki.ErrNotListed):
 		// The caller has proven its certificate and token, so it may learn the reason.
 		refuse(Unauthenticated,
 			"this client was ended by the trust list that the root key signed after a theft; invite it again", err)
 		return d
-	case err != nil && !(errors.Is(err, pki.ErrSignerRevoked) && exists && rule.Anyone):
+	default:
 		refuse(Unauthenticated, string(Unauthenticated), err)
 		return d
 	}

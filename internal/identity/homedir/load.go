@@ -16,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -210,11 +211,11 @@ func (h Home) checkNode(files Files, trust *pki.Trust, now time.Time) ([]*x509.C
 	if err != nil {
 		return nil, nil, h.damagedFileError(fileNodeCert, err)
 	}
-	identity, err := trust.VerifyChain(certs, now, pki.KindNode)
-	if errors.Is(err, pki.ErrRootReplaced) { // let the node start, so that a keeper can renew it
-		identity, err = pki.IdentityOf(certs[0], trust.ClusterName())
+	chain, err := private.Get(trust).CheckNodeSignatures(certs, now)
+	if err == nil {
+		err = chain.Standing(now)
 	}
-	if err != nil {
+	if chain == nil || err != nil && !errors.Is(err, pki.ErrRootReplaced) { // start, so that a keeper can renew the node
 		return nil, nil, h.explainIdentityError(fileNodeCert, err)
 	}
 	for _, issuer := range certs[1:] {
@@ -222,14 +223,14 @@ func (h Home) checkNode(files Files, trust *pki.Trust, now time.Time) ([]*x509.C
 			return nil, nil, h.explainIdentityError(fileNodeCert, err)
 		}
 	}
-	credential, err := trust.VerifyCredential(files.Credential, now)
-	if errors.Is(err, pki.ErrRootReplaced) {
-		credential, err = trust.ReadVerified(files.Credential) // all other checks have passed
+	credential, err := trust.VerifyFormer(files.Credential, now)
+	if err == nil {
+		err = trust.Recheck(credential, now)
 	}
-	if err != nil {
+	if credential == nil || err != nil && !errors.Is(err, pki.ErrRootReplaced) {
 		return nil, nil, h.explainIdentityError(fileNodeCred, err)
 	}
-	if err := credential.Matches(identity); err != nil {
+	if err := credential.Matches(chain.Identity); err != nil {
 		return nil, nil, h.explainIdentityError(fileNodeCred, err)
 	}
 	return certs, credential, nil

@@ -80,7 +80,7 @@ func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*ren
 		_, _ = trust.AddIssuer(request.Issuer, then) // if this fails, VerifyFormer fails below
 	}
 	own, err := trust.VerifyFormer(request.Credential, then)
-	if errors.Is(err, pki.ErrNotListed) {
+	if own != nil && errors.Is(err, pki.ErrNotListed) {
 		err = i.authority.CheckRenewal(own)
 	}
 	if err != nil {
