@@ -81,6 +81,16 @@ func writeMembership(conn net.Conn, issuers, revocations, records [][]byte) erro
 	return writeBatch(conn, wire.FrameRoster, wire.BatchRoster, records)
 }
 
+// skipMembership reads and drops the three frames of writeMembership.
+func skipMembership(conn net.Conn) error {
+	for _, kind := range []wire.FrameType{wire.FrameIssuers, wire.FrameRevocations, wire.FrameRoster} {
+		if _, _, err := wire.ReadFrame(conn, kind); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // readMembership reads and stores the peer's issuers, revocations and records. The order matters, because
 // each list is needed to verify the next. An item that does not verify is skipped, because the peer may only
 // have forwarded it.

@@ -120,10 +120,18 @@ var errRejected = errors.New(
 
 // handleRejection handles the error of a failed hello exchange, and returns an error for the operator. If the
 // member has refused this node, handleRejection records the refusal and stores the proof.
-func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, err error) error {
+//
+// standing is why this node refuses the peer, or nil. Such a peer may supply only trust lists. Threat K17: an evicted
+// keeper could otherwise undo its eviction with a backdated revocation.
+func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, standing, err error) error {
 	var refusal wire.Refusal
 	refused := errors.As(err, &refusal)
 	switch {
+	case standing != nil:
+		if refused && refusal.Code == wire.RefusedUnlisted && skipMembership(conn) == nil {
+			return errors.Join(standing, t.compareTrustLists(conn))
+		}
+		return standing
 	case refused && refusal.Code == wire.RefusedRevoked:
 		t.acceptance.recordRefused(member.Name, true)
 		return errors.Join(err, t.readMembership(conn))

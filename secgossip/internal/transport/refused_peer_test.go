@@ -1,0 +1,55 @@
+package transport
+
+import (
+	"crypto/tls"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// An evicted node may still answer at its address. Its refusal and its revocations must count for nothing, because
+// an evicted keeper can sign a revocation with any date.
+func TestDiallerDoesNotBelieveARevokedNode(t *testing.T) {
+	for name, answer := range map[string]func(*testing.T, *tls.Conn){
+		"closes": func(*testing.T, *tls.Conn) {},
+		"refuses": func(t *testing.T, conn *tls.Conn) {
+			wire.WriteRefusal(conn, wire.RefusedRevoked)
+			writeMembership(conn, nil, [][]byte{[]byte("an earlier revocation"), []byte("its credential")}, nil)
+		},
+		"refuses, and offers trust lists": func(t *testing.T, conn *tls.Conn) {
+			wire.WriteRefusal(conn, wire.RefusedUnlisted)
+			writeMembership(conn, nil, [][]byte{[]byte("an earlier revocation"), []byte("its credential")}, nil)
+			wire.WriteFrame(conn, wire.FrameTrustDigest, make([]byte, 32))
+			if _, _, err := wire.ReadFrame(conn, wire.FrameTrustDigest); err != nil {
+				t.Errorf("the dialler does not compare the trust lists: %v", err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				a, b := c.pair()
+				b.publishRecord(func(r *wire.Record) { r.Boot = [len(r.Boot)]byte{1} }) // a version without proofs
+				a.addPeers(b)
+				a.revoke("b")
+				answerAsStranger(t, b, must(b.certificate())(t), func(conn *tls.Conn) {
+					receiveHello(conn)
+					answer(t, conn)
+				})
+				_, err := a.Sync(t.Context(), b.address())
+				synctest.Wait()
+				if !errors.Is(err, pki.ErrRevoked) {
+					t.Errorf("got %v, want that b is revoked", err)
+				}
+				if got := a.Acceptance(); got.Refusals > 0 {
+					t.Errorf("a believes the refusal of %q; dismissed: %t", got.RefusedBy, got.IsDismissed)
+				}
+				if got := a.revocations.Revocations(); len(got) > 0 {
+					t.Errorf("a has taken %q", got)
+				}
+			})
+		})
+	}
+}
