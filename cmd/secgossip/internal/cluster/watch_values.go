@@ -75,6 +75,8 @@ func (w *Watcher) askValues(ctx context.Context) bool {
 	for _, value := range listed.GetValues() {
 		stored[value.GetName()] = value
 	}
+	// The views print these names as they are.
+	maps.DeleteFunc(stored, func(name string, _ *secgossipv1.Value) bool { return rpcauth.CheckEventName(name) != nil })
 	values := make([]watchedValue, len(stored))
 	var asking sync.WaitGroup
 	slots := make(chan struct{}, maxValueQueries)
