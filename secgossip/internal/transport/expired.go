@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -49,7 +50,7 @@ func (r RenewalClient) RequestCertificate(
 	_, err = raw.Write(preamble.Append(nil))
 	conn := tls.Client(raw, r.Trust.ClientTLS(r.Certificate, "", time.Now))
 	if err == nil {
-		err = conn.HandshakeContext(ctx)
+		err = slots.Handshake(ctx, conn)
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		err = errNoAnswer
