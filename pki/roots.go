@@ -272,6 +272,7 @@ func (t *Trust) setRootsLocked(next roots) {
 	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool {
 		return t.checkIssuerSignature(next, issuer) != nil
 	})
+	t.dropSupersededLocked()
 }
 
 // checkIssuerSignature verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if

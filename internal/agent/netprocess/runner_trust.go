@@ -91,6 +91,10 @@ func (s *trustSender) sendIssuersLocked(l *link.Link) error {
 	if slices.EqualFunc(issuers, s.issuers, bytes.Equal) {
 		return nil
 	}
+	// The runner keeps an issuer of a replaced root key only if it has accepted an identity from that issuer.
+	if err := s.sendAccepted(l); err != nil {
+		return err
+	}
 	for _, issuer := range issuers {
 		if err := l.Send(&link.Issuer{Certificate: issuer}); err != nil {
 			return err
@@ -100,6 +104,16 @@ func (s *trustSender) sendIssuersLocked(l *link.Link) error {
 		}
 	}
 	s.issuers = issuers
+	return nil
+}
+
+// sendAccepted sends the identities that this host has accepted from signers that have ended.
+func (s *trustSender) sendAccepted(l *link.Link) error {
+	for part := range slices.Chunk(s.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
+		if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -114,10 +128,8 @@ func (s *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) 
 	}
 	if len(newRevocations) > 0 {
 		// These identities come first, because a revoked keeper may have issued the signer of a later revocation.
-		for part := range slices.Chunk(s.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
-			if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
-				return err
-			}
+		if err := s.sendAccepted(l); err != nil {
+			return err
 		}
 	}
 	for _, revocation := range newRevocations {

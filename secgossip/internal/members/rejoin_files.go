@@ -22,20 +22,21 @@ const (
 
 // LoadIssuers restores the issuers of an earlier run and the identities that were accepted from them.
 func (f *Finder) LoadIssuers() error {
-	err := f.config.Files.Load(IssuersFile, wire.MaxIssuers*(wire.LengthSize+wire.MaxIssuer), func(body []byte) error {
+	// The identities come first, because Trust keeps an issuer of a replaced root key only for their sake.
+	known := false
+	err := f.config.Files.Load(AcceptedFile, pki.MaxAccepted, func(body []byte) error {
+		known = true
+		return f.trust.Accept(body, f.config.Now())
+	})
+	if err != nil {
+		return err
+	}
+	err = f.config.Files.Load(IssuersFile, wire.MaxIssuers*(wire.LengthSize+wire.MaxIssuer), func(body []byte) error {
 		issuers, err := wire.BatchIssuers.Parse(body)
 		for _, der := range issuers {
 			_, _ = f.trust.AddIssuer(der, f.config.Now()) // expired issuers are dropped
 		}
 		return err
-	})
-	if err != nil {
-		return err
-	}
-	known := false
-	err = f.config.Files.Load(AcceptedFile, pki.MaxAccepted, func(body []byte) error {
-		known = true
-		return f.trust.Accept(body, f.config.Now())
 	})
 	if err != nil || known {
 		return err
