@@ -3,6 +3,7 @@ package trustlist
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -10,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -34,7 +36,8 @@ func (r *Remote) readRecords(_ context.Context, theft homedir.Theft) (*homedir.R
 	return plan, r.Records.Values, err
 }
 
-// checkPlan returns an error if the list would keep a node that no signature supports.
+// checkPlan returns an error if the list would keep a node that no signature supports, or end the key of another
+// holder.
 func (r *Remote) checkPlan(plan *Plan) error {
 	if claimed := r.Laptop.Membership.Node; claimed != plan.Node {
 		return problem.New(fmt.Errorf("%w, because %s is the node %.64q, but has sent the credential of %s",
@@ -45,6 +48,25 @@ func (r *Remote) checkPlan(plan *Plan) error {
 			return problem.New(fmt.Errorf("%w, because no signature of the cluster supports the node %s",
 				homedir.ErrTheft, term.SafeText(line.Name)),
 				"name another member by --via, or add --without {}", term.SafeText(line.Name))
+		}
+	}
+	return checkEndedKeys(plan.Lines)
+}
+
+// checkEndedKeys returns an error if an unverified line has the root key, or a key that stays. Threat K31: the host can
+// record any key for the stolen node. Other unverified keys must pass, because the stolen keeper may have missed a new
+// root key.
+func checkEndedKeys(lines []rootplan.Line) error {
+	for _, line := range lines {
+		if line.IsVerified {
+			continue
+		}
+		isHolder := func(other rootplan.Line) bool {
+			return other.Key == line.Key && (other.Action == "stays" || other.Kind == "root")
+		}
+		if i := slices.IndexFunc(lines, isHolder); i >= 0 {
+			return problem.New(fmt.Errorf("%w, because the records give %s the key of the %s %s", homedir.ErrTheft,
+				term.SafeText(line.Name), lines[i].Kind, term.SafeText(lines[i].Name)), "name another member by --via")
 		}
 	}
 	return nil
