@@ -15,7 +15,7 @@ var errWrongConnection = errors.New("request: made for another connection")
 // Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. The host receives
 // the root certificate and the trust lists from trust.
 //
-// The function issue must verify the signatures of the request and return the answer. The function knock
+// The function issue gets a request that was signed with that invitation, and returns the answer. The function knock
 // returns the cluster's knock secret, the key of connection preambles. Serve sends that secret to an enrolled
 // node and then wipes it.
 func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*Request) (*Answer, error),
@@ -43,6 +43,10 @@ func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*R
 	}
 	if request.Channel != channel {
 		return errWrongConnection
+	}
+	// Threat K21: the caller checks the name for the invitation of the preamble, so no other invitation may sign.
+	if err := request.Verify(v, trust.Cluster()); err != nil {
+		return err
 	}
 	answer, err := issue(request)
 	if err != nil {
