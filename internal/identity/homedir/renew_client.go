@@ -110,19 +110,6 @@ func SignClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	return request.Sign(c.Key, c.Trust.Cluster())
 }
 
-// VerifyClientRenewal verifies a keeper's answer to a request from SignClientRenewal. It returns a copy of c
-// with the new certificate and token.
-func VerifyClientRenewal(c *Client, answer []byte, now time.Time) (*Client, error) {
-	got, err := enroll.ParseAnswer(answer)
-	if err != nil {
-		return nil, err
-	}
-	if got.Refusal != enroll.Granted {
-		return nil, fmt.Errorf("refused by a keeper: %q", got.Detail)
-	}
-	return withRenewedIdentity(c, got.Chain, got.Token, now)
-}
-
 // withRenewedIdentity returns a copy of c with a new certificate and token. Both must be unexpired, have the
 // client's name and key, and be valid under the client's trust lists.
 func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
