@@ -192,3 +192,18 @@ func (c *cluster) issuers(node string) [][]byte {
 	defer loaded.Destroy()
 	return loaded.Trust.Issuers()
 }
+
+// Threat K19: one agent must not make the client forget the nodes at the other addresses.
+func TestAgentCannotEraseThePinsOfOtherAgents(t *testing.T) {
+	c := newCluster(t)
+	addresses := []string{"127.0.0.1:7946"}
+	at, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-1", trust: secgossipv1.FetchTrustResponse{Addresses: addresses}})
+	c.expectCall(at, "web-1", nil)
+	stop()
+	other, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2", state: "\xff"})
+	defer stop()
+	c.expectCall("web-2@"+other, "web-2", nil)
+	_, stop = c.serve(at, &fakeAgent{node: "web-2", trust: secgossipv1.FetchTrustResponse{Addresses: addresses}})
+	defer stop()
+	c.expectCall(at, "", client.ErrOtherNode)
+}

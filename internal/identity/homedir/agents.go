@@ -10,6 +10,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/pki"
@@ -42,7 +44,7 @@ func ParseAgent(text string) (Agent, error) {
 	if err == nil {
 		_, err = url.Parse("https://" + addr) // rejects named ports and control characters
 	}
-	if err != nil || strings.ContainsAny(addr, "@,") {
+	if err != nil || !isStorableAddress(addr) {
 		return Agent{}, fmt.Errorf("RPC address %q: want HOST:PORT", text)
 	}
 	if _, err := pki.ParseName(strings.NewReplacer("*", "x", "?", "x").Replace(node)); named && err != nil {
@@ -51,14 +53,23 @@ func ParseAgent(text string) (Agent, error) {
 	return Agent{Addr: addr, Node: node}, nil
 }
 
+// isStorableAddress reports whether addr is printable text without the separators of the client's files. Threat C25:
+// agents supply the addresses of keepers.
+func isStorableAddress(addr string) bool {
+	isUnprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
+	return !strings.ContainsAny(addr, "@,# ") && !strings.ContainsFunc(addr, isUnprintable)
+}
+
 // MatchesNode reports whether node is the expected node. Every node matches if a.Node is empty.
 func (a Agent) MatchesNode(node string) bool {
 	fits, err := path.Match(a.Node, node)
 	return a.Node == "" || err == nil && fits
 }
 
+// formatLine returns the line of a in client/agents. It escapes the text that the agent has sent, because one invalid
+// byte would make the whole file unreadable.
 func (a Agent) formatLine() string {
-	return strings.TrimSpace(strings.Join([]string{a.Addr, a.Node, a.Revocations}, " "))
+	return strings.TrimSpace(strings.Join([]string{a.Addr, a.Node, url.QueryEscape(a.Revocations)}, " "))
 }
 
 // AgentAt returns the client's entry for addr. If there is no entry, only Addr is set.

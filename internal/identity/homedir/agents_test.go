@@ -54,3 +54,27 @@ func TestClientStoresExpectedNodePerAddress(t *testing.T) {
 		t.Errorf("another address: got %+v, want web-2", got)
 	}
 }
+
+// Threat C25: an agent names a keeper whose address contains any character.
+func TestAcceptedAddressKeepsTheFileOfAgentsReadable(t *testing.T) {
+	c := &Client{home: copyOf(t, homes(t).client)}
+	texts, stored := []string{"", "\xff", "\x00", "\n", " ", "#", ",", "@", "%", "ü", "\u0085", "\u2028", "\ufeff"}, 0
+	for _, text := range texts {
+		for _, host := range []string{"a" + text + "b", "a/" + text + "b"} {
+			agent, err := ParseAgent("web-2@" + host + ":7373")
+			if err != nil {
+				continue
+			}
+			if err := StoreFurtherAgents(c, []Agent{agent}); err != nil {
+				t.Fatal(err)
+			}
+			stored++
+			if got, err := WithFurtherAgents(c, "a:1"); got != "a:1,"+agent.String() {
+				t.Errorf("got %q (%v), want the further agent %q", got, err, agent)
+			}
+		}
+	}
+	if stored != 4 {
+		t.Errorf("%d addresses were accepted, want the 4 with only letters and a slash", stored)
+	}
+}
