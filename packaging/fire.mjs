@@ -8,7 +8,8 @@ const [home, servername, host, port, name] = process.argv.slice(2);
 const [ca, cert, key, token] = ["bundle.pem", "client/client.crt", "client/client.key", "client/token"]
   .map((file) => readFileSync(`${home}/${file}`, "utf8").trim());
 const sha256 = (bytes) => createHash("sha256").update(bytes).digest();
-const keyHash = (publicKey) => sha256(Buffer.from(publicKey.export({ format: "jwk" }).x, "base64url"));
+const keyBytes = (publicKey) => Buffer.from(publicKey.export({ format: "jwk" }).x, "base64url");
+const keyHash = (publicKey) => sha256(keyBytes(publicKey));
 
 function head(type, n) {
   if (n < 24) return Buffer.of((type << 5) | n);
@@ -22,6 +23,11 @@ function cbor(v) {
   if (Array.isArray(v)) return Buffer.concat([head(4, v.length), ...v.map(cbor)]);
   return Buffer.concat([head(5, Object.keys(v).length), ...Object.entries(v).flatMap(([k, x]) => [cbor(+k), cbor(x)])]);
 }
+function newEventID() { // the id names this client, so that no other client can use it
+  const random = randomBytes(7);
+  const hash = sha256(Buffer.concat([Buffer.from("secgossip/1 event"), keyBytes(createPublicKey(key)), random]));
+  return Buffer.concat([random, Buffer.from("5ec9051d", "hex"), hash.subarray(0, 4), randomBytes(1)]);
+}
 async function call(procedure, body) {
   const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
   const options = { host, port, servername, ca, cert, key, headers, method: "POST", path: `/secgossip.v1.AgentService/${procedure}` };
@@ -33,7 +39,7 @@ async function call(procedure, body) {
 
 const payload = readFileSync(0), isLarge = payload.length > 512, now = Date.now();
 const { ltime = 1 } = await call("PrepareEvent", {});
-const fields = { 1: randomBytes(16), 2: name, 5: Number(ltime), 6: now, 7: now + 300_000, 9: Buffer.from(token.slice(4), "base64url") };
+const fields = { 1: newEventID(), 2: name, 5: Number(ltime), 6: now, 7: now + 300_000, 9: Buffer.from(token.slice(4), "base64url") };
 const header = cbor({ 1: -8, 4: keyHash(createPublicKey(key)).subarray(0, 16) });
 const context = Buffer.concat([Buffer.from("secgossip/1 event\0"), keyHash(new X509Certificate(ca).publicKey)]);
 function signEvent(payloadFields) {

@@ -3,6 +3,7 @@ package rpcauth
 import (
 	"cmp"
 	"crypto"
+	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -79,7 +80,7 @@ func (e *Event) For(node pki.Name, tags map[string]string) bool {
 // eventBody is the CBOR payload of a signed event. The external data of the signature are "secgossip/1
 // event", a zero byte and the cluster id. The keys are:
 //
-//	 1  id        16 random bytes; a node accepts each id once
+//	 1  id        16 bytes that name the client, see idMarker; a node accepts each id once
 //	 2  name      1 to 64 of A-Z a-z 0-9 . _ - : @, the first a letter or digit
 //	 3  payload   at most 512 bytes; absent if empty
 //	 4  nodes     target nodes, sorted, without duplicates; absent for all nodes
@@ -204,6 +205,9 @@ func SignEvent(key crypto.Signer, rawToken []byte, req EventRequest, now time.Ti
 
 // sign returns the signed event, followed by a short payload for which the event has no room.
 func (b *eventBody) sign(key crypto.Signer, cluster pki.ClusterID) ([]byte, error) {
+	if public, ok := key.Public().(ed25519.PublicKey); ok { // signRequest refuses other keys
+		bindEventID(b.ID, public)
+	}
 	payload := b.detachPayload()
 	raw, err := eventKind.signRequest(key, cluster, b)
 	if err != nil {
@@ -224,6 +228,9 @@ func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	token, err := v.verifySigned(&eventKind, v.eventContext, raw, &body, now)
 	if err != nil {
 		return nil, err
+	}
+	if !mayUseEventID(body.ID, token.Key) {
+		return nil, fmt.Errorf("event: %w: its id belongs to another client", ErrMalformed)
 	}
 	matcher, err := compileTagFilters(body.Tags)
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 // Verb is the action that a grant allows. A verb that ends in a colon is followed by a glob over names.
 type Verb string
 
-// All verbs. The README and the manual repeat this list. An agent rejects an unknown verb, so that an older
-// agent never misinterprets a new verb.
+// All verbs. An agent rejects an unknown verb, so that an older agent never misinterprets a new verb.
 const (
 	MembersRead Verb = "members:read" // list members, read an agent's statistics
 	Monitor     Verb = "monitor"      // follow events and logs, read handler output and values
