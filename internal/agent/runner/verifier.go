@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
@@ -82,6 +83,9 @@ func (v *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcaut
 	q, err := v.signatures.VerifyQuery(raw, now)
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(q.Name, "_") { // most built-in queries need no grant for queries
+		return nil, fmt.Errorf("query %q is built in, and runs no handler", q.Name)
 	}
 	old := q.Issued.Before(now.Add(-v.uptime() - pki.Tolerance))
 	if err := v.admitOnce(eventKey(q.ID), q.For(v.node, tags), old, q.Expires, now); err != nil {
