@@ -32,6 +32,9 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	if err := r.checkPlanIsComplete(former); err != nil {
 		return err
 	}
+	if err := r.checkUnverifiedLines(ctx, s, former); err != nil {
+		return err
+	}
 	answer, err := s.Revoke(ctx, req)
 	if connect.CodeOf(err) == connect.CodeAborted { // the revocation holds, and only the new epoch is missing
 		r.warnOfReturnedKeepers(former)
@@ -87,6 +90,50 @@ func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) e
 		}
 	}
 	return nil
+}
+
+// checkUnverifiedLines returns an error if only the host of --via supports a line of the plan.
+//
+// Threat K31: an invented line would replace a genuine revocation, or lock out any key. An honest line is also
+// unverified if its issuer has expired or has missed a new root key. So the called agent may support a line instead.
+func (r *rootRevocation) checkUnverifiedLines(
+	ctx context.Context, s *session.Session, former []*secgossipv1.Revocation,
+) error {
+	unverified := slices.DeleteFunc(slices.Clone(r.plan), func(line rootplan.Line) bool { return line.IsVerified })
+	if r.via == "" || len(unverified) == 0 {
+		return nil
+	}
+	members := fetchMembers(ctx, s)
+	for _, line := range unverified {
+		if isLineKnown(line, former, members) {
+			continue
+		}
+		return problem.New(
+			fmt.Errorf("neither a signature nor the called agent supports the line `%s %s %s` from the records of %s",
+				line.Action, line.Kind, term.SafeText(line.Name), r.via),
+			"nothing was revoked; name the host of that agent by --via, or use the plain {}. "+
+				"After a theft, use --since", problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+	}
+	return nil
+}
+
+// isLineKnown reports whether an agent has the revocation that a line repeats. For a new revocation, it reports
+// whether the agent has that key under that name.
+func isLineKnown(line rootplan.Line, former []*secgossipv1.Revocation, members []*secgossipv1.Member) bool {
+	key := ""
+	if line.Key != [32]byte{} {
+		key = fingerprint(line.Key[:])
+	}
+	hasSubject := func(r *secgossipv1.Revocation) bool {
+		return r.GetClient() == (line.Kind == "client") && r.GetName() == line.Name && r.GetPrincipalKey() == key
+	}
+	if isRepeated := !line.Cutoff.IsZero(); isRepeated {
+		return slices.ContainsFunc(former, func(r *secgossipv1.Revocation) bool {
+			return hasSubject(r) && r.GetVerb() == line.Action && r.GetBefore().AsTime().Equal(line.Cutoff)
+		})
+	}
+	isMember := func(m *secgossipv1.Member) bool { return m.GetName() == line.Name && m.GetPrincipalKey() == key }
+	return slices.ContainsFunc(former, hasSubject) || slices.ContainsFunc(members, isMember)
 }
 
 // chooseClientVerb returns the verb for the client of the name, or "" if that client needs no order.
