@@ -47,7 +47,8 @@ var (
 	ErrBusy = persist.ErrBusy
 
 	// ErrTooLarge is returned if an event does not fit in one datagram. The event contains the token, so a
-	// shorter payload or fewer grants help.
+	// shorter payload or fewer grants help. It is also returned if the journal is three quarters full, and the
+	// event outlives rpcauth.DefaultEventLife.
 	ErrTooLarge = persist.ErrTooLarge
 
 	// ErrPayload is returned if a payload does not match the digest and size in its event. Fire and FireAll return

@@ -10,13 +10,28 @@ import (
 // but they only save work.
 
 // checkDuplicates looks up a batch of events in the journal. fresh is false for a duplicate: an event whose key is
-// in the journal, or earlier in the batch. The caller must hold acceptMu until it has added entries to the journal.
+// in the journal, or earlier in the batch. It is also false for an expired event that may have been in the journal.
+// The caller must hold acceptMu until it has added entries to the journal.
 func (b *Bus) checkDuplicates(group []arrival) (entries []persist.Entry, fresh []bool, err error) {
 	for _, a := range group {
 		entries = append(entries, persist.Entry{Key: a.event.Key(), ExpiresAt: a.event.Expires})
 	}
 	fresh, err = b.journal.CheckFresh(entries, b.config.Now())
-	return entries, fresh, err
+	if err != nil {
+		return nil, nil, err
+	}
+	// Threat C05: a member can make its copy of an event wait until the journal has forgotten that event. This check
+	// follows CheckFresh, because the journal may forget at any moment.
+	for i, a := range group {
+		isFromMember := a.resultCh == nil
+		if fresh[i] && isFromMember && b.journal.MayHaveForgotten(a.event.Expires, b.config.Now()) {
+			fresh[i] = false
+			if !a.event.isRelayOnly {
+				b.recordMissed(a.event) // it may also be the first copy
+			}
+		}
+	}
+	return entries, fresh, nil
 }
 
 // isStale reports whether an event is older than the journal, so that this node may have accepted it before.

@@ -235,7 +235,10 @@ func (s *store) addEvent(
 	if wanted && !known {
 		s.storeLocked(o, m, key, raw, event.Expires)
 	}
-	if known && event.needsPayload { // the event already waits under another origin signature
+	// Threat C06: the event also waits if another origin has signed it, because that origin may never release its copy.
+	// One copy for each origin is the limit, because maxWaiting releases no event that lacks its payload.
+	isCopy := func(w waitingEvent) bool { return w.event.ID == event.ID && w.event.ClientKey == event.ClientKey }
+	if known && event.needsPayload && slices.ContainsFunc(o.waitingEvents, isCopy) {
 		delete(o.unsavedExpiries, m.Sequence)
 	} else if wanted {
 		o.waitingEvents = slices.Insert(o.waitingEvents, index, waitingEvent{m.Sequence, event, now})

@@ -350,3 +350,19 @@ func TestLostPayloadDelaysOtherOriginsOnlyOnce(t *testing.T) {
 		}
 	}
 }
+
+// Threat C10: a member signs one event with many sequence numbers, and nobody supplies the payload.
+func TestEventWithoutItsPayloadWaitsOnceForEachOrigin(t *testing.T) {
+	s, now := newStore(new(counts)), time.Now()
+	event := Event{needsPayload: true, Expires: now.Add(time.Hour)}
+	for _, origin := range []wire.Origin{{RunID: 1}, {RunID: 2}} {
+		for sequence := range uint32(maxWaiting + 100) {
+			m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: origin, Sequence: sequence + 1}}
+			s.addEvent(m, make([]byte, wire.OriginSignatureSize), event, true, originBaseline{}, now)
+		}
+		s.processTimeouts(now.Add(time.Minute), true)
+		if got := len(s.origins[origin].waitingEvents); got != 1 {
+			t.Errorf("%d copies wait for run %d, want 1", got, origin.RunID)
+		}
+	}
+}

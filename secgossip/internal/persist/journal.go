@@ -43,6 +43,7 @@ type Journal struct {
 	unindexedEvents []storedEntry // further expired events, which indexExpiredLocked moves to expiredEvents
 	clock           steadyClock   // decides when events expire, despite jumps of the host's clock
 	lastScan        time.Time     // when expired events were last dropped from acceptedEvents
+	forgottenUpTo   int64         // latest expiry of the dropped events, in Unix milliseconds
 	file            *os.File      // nil if the journal is in memory only
 	size            int64         // total size of the complete entries in file, in bytes
 	compactAt       int64         // file size that triggers a rewrite
@@ -281,6 +282,17 @@ func (j *Journal) indexExpiredLocked() map[Key]int64 {
 	return j.expiredEvents
 }
 
+// IsNearlyFull reports whether unexpired events fill more than three quarters of the journal.
+func (j *Journal) IsNearlyFull(now time.Time) bool {
+	const limit = maxJournalEvents * 3 / 4
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.acceptedEvents) > limit {
+		j.dropExpiredLocked(now)
+	}
+	return len(j.acceptedEvents) > limit
+}
+
 // Len returns the number of events in the journal.
 func (j *Journal) Len() int {
 	j.mu.Lock()
@@ -296,7 +308,20 @@ func (j *Journal) dropExpiredLocked(now time.Time) {
 	}
 	j.lastScan = now
 	over := j.clock.removeForwardJumps(now).UnixMilli()
-	maps.DeleteFunc(j.acceptedEvents, func(_ Key, expires int64) bool { return over > expires })
+	for key, expires := range j.acceptedEvents {
+		if over > expires {
+			delete(j.acceptedEvents, key)
+			j.forgottenUpTo = max(j.forgottenUpTo, expires)
+		}
+	}
+}
+
+// MayHaveForgotten reports whether the journal may have dropped an event with this expiry. It is false for an unexpired
+// event, also if the clock was ahead earlier.
+func (j *Journal) MayHaveForgotten(expires, now time.Time) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return !now.Before(expires) && expires.UnixMilli() <= j.forgottenUpTo
 }
 
 // SteadyTime returns the time that the journal uses to expire events, for callers that store their own data
@@ -329,6 +354,9 @@ func (j *Journal) Expire(now time.Time) {
 // dropEarlierRunsLocked drops the events that seemed expired at startup. It rewrites the file if they are the majority.
 func (j *Journal) dropEarlierRunsLocked() {
 	isMostlyObsolete := len(j.expiredEvents)+len(j.unindexedEvents) > len(j.acceptedEvents)
+	for _, expires := range j.expiredEvents { // no copy of an unindexed event has arrived
+		j.forgottenUpTo = max(j.forgottenUpTo, expires)
+	}
 	j.expiredEvents, j.unindexedEvents = nil, nil
 	if isMostlyObsolete && j.file != nil {
 		_ = j.rewriteLocked() // after an error, the next Accept rewrites the file or reports the error
