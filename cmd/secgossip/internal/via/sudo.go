@@ -17,8 +17,12 @@ import (
 // sudoPrompt is the text that sudo prints on standard error before it reads a password. sudo replaces %p with the user.
 const sudoPrompt = "[secgossip sudo %p]"
 
-// sudoPromptPattern captures only one word, so that a host cannot word the question.
-var sudoPromptPattern = pattern.New(`\[secgossip sudo ([^ \]]{0,64})[^\]]*\]`)
+// sudoPromptPattern captures only one word, so that a host cannot word the question. It does not match sudoPrompt
+// itself, because ssh or a shell may print the remote command.
+var sudoPromptPattern = pattern.New(`\[secgossip sudo ([^ %\]]{0,64})[^%\]]*\]`)
+
+// maxSudoAnswers is sudo's default number of tries. The host counts a prompt without an answer as a failed login.
+const maxSudoAnswers = 3
 
 // sudoDialog is the standard error of ssh. It prints the host's messages, and answers the prompt of sudo. It sends the
 // password only after that prompt, so that no other program reads the password.
@@ -29,7 +33,7 @@ type sudoDialog struct {
 	prompter *prompt.Prompter
 
 	isOver      atomic.Bool // set after the greeting, when sudo has finished
-	hasAnswered bool
+	answerCount int
 	err         error // why the dialog has ended ssh; read it after Close
 }
 
@@ -51,23 +55,27 @@ func (d *sudoDialog) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// sendPassword asks for the password of a user, and sends it. It returns an error at sudo's second prompt.
+// sendPassword asks for the password of a user, and sends it. It returns an error after maxSudoAnswers calls.
 func (d *sudoDialog) sendPassword(user string) error {
-	if d.hasAnswered {
+	if d.answerCount == maxSudoAnswers {
 		return problem.New(fmt.Errorf("sudo on %s refuses the password of %s", d.name, user),
-			"nothing was changed; repeat the command")
+			"nothing was changed on {}; repeat the command", d.name)
 	}
 	if _, isTerminal := term.TerminalOf(d.prompter.Stdin); !isTerminal {
 		return problem.New(
 			fmt.Errorf("sudo on %s asks for the password of %s, and standard input is no terminal", d.name, user),
-			"nothing was changed; run the command on a terminal. A script needs sudo without a password, or root")
+			"nothing was changed on {}; run the command on a terminal. A script needs sudo without a password, or root",
+			d.name)
 	}
-	d.hasAnswered = true
+	d.answerCount++
 	password, err := d.prompter.ReadPassword(d.ctx, fmt.Sprintf("[sudo] password for %s on %s: ", user, d.name))
 	if err != nil {
 		return fmt.Errorf("cannot read the password for sudo on %s: %w", d.name, err)
 	}
 	defer clear(password)
+	if d.isOver.Load() { // sudo has accepted another proof meanwhile, so its command would read the password
+		return nil
+	}
 	// After a failed write, the exit code of ssh explains the failure.
 	_, _ = d.host.input.Write(password)
 	_, _ = io.WriteString(d.host.input, "\n")

@@ -10,12 +10,12 @@ func TestLaptopTakesBareHostsToARunningHandler(t *testing.T) {
 	const install = "secgossip install packages --via "
 	f.run(1, "secgossip invite web-1 --via "+debLogin, "is not installed", "secgossip .*install PACKAGES")
 	f.run(1, install+tarLogin+","+debLogin, "password of dana", "on a terminal", "not tried: "+debLogin)
-	f.run(1, onTerminal("wrong", install+tarLogin), "refuses the password of dana")
+	f.run(1, onTerminal("wrong\nwrong\nwrong", install+tarLogin), "3 incorrect password attempts", "refuses the command")
 
-	out := f.run(0, onTerminal(password, install+allLogins), `sending \d+ MiB: \d+ %`,
+	out := f.run(0, onTerminal("typo\n"+password, install+allLogins), `sending \d+ MiB: \d+ %`,
 		debLogin+`: installed \S+ \(deb\)`, rpmLogin+`: installed \S+ \(rpm\)`, tarLogin+`: installed \S+ \(tar\)`)
-	if got := strings.Count(out, "[sudo] password for dana on 10.9.0.3: "); got != 1 {
-		t.Errorf("got %d prompts, want 1", got)
+	if got := strings.Count(out, "[sudo] password for dana on 10.9.0.3: "); got != 2 {
+		t.Errorf("got %d prompts, want 2", got)
 	}
 	f.tar.MustRun("id", "secgossip")
 	f.rpm.Write("etc/sudoers", "Defaults !fqdn\ndeploy ALL=NOPASSWD: /usr/bin/secgossip pki relay\n", 0o440)

@@ -80,7 +80,7 @@ func (f fleet) run(code int, line string, patterns ...string) string {
 	return out
 }
 
-// onTerminal returns a line that runs command on a terminal, and types one line of input.
+// onTerminal returns a line that runs command on a terminal, and types the lines of input.
 func onTerminal(input, command string) string {
 	return fmt.Sprintf("echo '%s' | script --echo never -eqc '%s' /dev/null", input, command)
 }
