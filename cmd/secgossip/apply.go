@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,40 +19,60 @@ import (
 
 func newApplyCmd(e *env) *cobra.Command {
 	var order site.Order
-	var hostLists []string
+	choice := &hostChoice{viaCommand: problem.Here("secgossip apply FOLDER --via HOST")}
 	cmd := &cobra.Command{
-		Use:     "apply FOLDER",
-		Short:   "Copy handlers and settings to hosts, by ssh",
-		Example: "  secgossip apply site --via root@203.0.113.7,deploy@192.0.2.33",
-		Args:    checkOneArgWithHosts,
+		Use:   "apply {HOSTS | FOLDER --via HOST}",
+		Short: "Copy handlers and settings to hosts, by ssh",
+		Example: "  secgossip apply site/hosts\n" +
+			"  secgossip apply site/hosts --check\n" +
+			"  secgossip apply site/all --via root@203.0.113.7,deploy@192.0.2.33",
+		Args: checkOneArgWithHosts,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
-			return nil, cobra.ShellCompDirectiveFilterDirs
+			return nil, cobra.ShellCompDirectiveDefault
 		},
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
-			hosts, err := parseHosts(strings.Join(hostLists, ","))
-			if err != nil {
+			if err := choice.readHosts(args[0]); err != nil {
 				return err
 			}
 			if _, err := home.Cluster(); err != nil {
 				return err
 			}
-			var notes []string
-			if order.Files, notes, err = site.ReadFolder(args[0]); err != nil {
-				return problem.New(folderError{err}, "no host was changed; correct the folder, and repeat the command")
+			contents, notes, err := choice.readFolders(args[0])
+			if err != nil {
+				return problem.New(folderError{err}, "no host was changed; correct that, and repeat the command")
 			}
 			e.showNotes(notes)
-			return e.applyToHosts(cmd.Context(), hosts, order)
+			if order.IsCheck {
+				order.IsDryRun = true
+				order.Prune = true
+			}
+			return e.applyToHosts(cmd.Context(), choice, contents, order)
 		}),
 	}
+	e.addHostFlags(cmd, choice, "copy to")
 	f := cmd.Flags()
-	f.StringArrayVar(&hostLists, "via", nil, "copy to each `HOST[,HOST...]` in turn, by ssh; repeatable")
+	f.BoolVar(&order.IsCheck, "check", false, "change nothing, and exit with 1 if a host is not up to date")
 	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
-	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and FOLDER lacks")
-	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
+	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and the folders lack")
 	return cmd
+}
+
+// readFolders reads the folders in the file of hosts. With --via, it gives viaFolder to each host instead.
+func (c *hostChoice) readFolders(viaFolder string) (_ site.Contents, notes []string, _ error) {
+	if !c.hasVia() {
+		return c.file.ReadFolders()
+	}
+	if info, err := os.Stat(viaFolder); err == nil && !info.IsDir() {
+		return nil, nil, fmt.Errorf("%q is no folder; with a file of hosts, use --node NAME and not --via", viaFolder)
+	}
+	for i := range c.hosts {
+		c.hosts[i].Folders = []string{viaFolder}
+	}
+	files, notes, err := site.ReadFolder(viaFolder)
+	return site.Contents{viaFolder: files}, notes, err
 }
 
 // folderError is a mistake in the files of `apply`.
@@ -63,7 +84,7 @@ func (folderError) CommandExitCode() int { return session.ExitUsage }
 type applyView struct {
 	IsDryRun bool          `json:"dry_run"`
 	Hosts    []appliedView `json:"hosts"`
-	Missing  []string      `json:"missing"` // the host that has failed, and all later hosts
+	Missing  []string      `json:"missing"` // the hosts that were skipped, have failed or were not tried
 }
 
 // appliedView is the result of `apply` on one host.
@@ -80,30 +101,48 @@ type appliedView struct {
 	HasAgent    bool     `json:"agent_running"`
 }
 
-// applyToHosts handles one host after the other, and stops at the first failure.
-func (e *env) applyToHosts(ctx context.Context, hosts []string, order site.Order) error {
+// applyToHosts sends the order to one host after the other, each time with the files of that host.
+func (e *env) applyToHosts(ctx context.Context, choice *hostChoice, contents site.Contents, order site.Order) error {
 	view := applyView{IsDryRun: order.IsDryRun, Hosts: []appliedView{}}
+	var outdated []string
 	var err error
-	view.Missing, err = e.visitHosts(hosts, func(host string) error {
-		return e.withLaptop(ctx, host, func(_ context.Context, laptop via.Laptop) error {
-			got, err := laptop.ApplyFiles(order)
+	view.Missing, err = e.visitHosts(ctx, choice, func(host site.Host, login via.Login) error {
+		return e.withLogin(ctx, login, func(_ context.Context, laptop via.Laptop) error {
+			order.Files = contents.ListFiles(host)
+			got, err := laptop.ApplyFiles(host.Node, order)
 			if err != nil {
 				return err
 			}
 			if got.Mistakes != "" {
-				return problem.New(folderError{fmt.Errorf("on %s: %.8000s", host, got.Mistakes)},
-					"nothing was changed there; correct the folder or the host, and repeat the command")
+				return problem.New(folderError{fmt.Errorf("on %s: %.8000s", host.Label(), got.Mistakes)},
+					"nothing was changed on {}; correct the folder or the host, and repeat the command", host.Label())
 			}
-			view.Hosts = append(view.Hosts, e.reportApplied(host, string(laptop.Membership.Node), got, order.IsDryRun))
+			if order.IsCheck && !got.IsUpToDate() {
+				outdated = append(outdated, host.Label())
+			}
+			view.Hosts = append(view.Hosts, e.reportApplied(host.Label(), string(laptop.Membership.Node), got, order))
 			return nil
 		})
 	})
+	hasStopped := err != nil && !errors.Is(err, session.ErrNotReached)
+	if len(outdated) > 0 && !hasStopped {
+		err = newOutdatedError(choice, outdated)
+	}
 	return errors.Join(err, e.printJSON(view))
+}
+
+func newOutdatedError(choice *hostChoice, hosts []string) error {
+	err := fmt.Errorf("not up to date: %s", strings.Join(hosts, ", "))
+	if choice.hasVia() { // --prune would remove the files of other folders
+		return problem.New(err, "repeat the command without --check. To compare several folders, use a file of hosts")
+	}
+	return problem.New(err, "repeat the command with --prune instead of --check. "+
+		"If a file is only on the host, add it to a folder, or remove it there")
 }
 
 // reportApplied prints the text output for one host, and returns the JSON output. Each line begins with the host that
 // the user has named, so that a host cannot imitate the line of another host.
-func (e *env) reportApplied(host, node string, r site.Report, isDryRun bool) appliedView {
+func (e *env) reportApplied(host, node string, r site.Report, order site.Order) appliedView {
 	listAs := func(label string, names []string) []string {
 		for _, name := range names {
 			e.printText("%s: %s: %.300s", host, label, term.SafeText(name))
@@ -111,7 +150,7 @@ func (e *env) reportApplied(host, node string, r site.Report, isDryRun bool) app
 		return append([]string{}, names...)
 	}
 	removal := "removed"
-	if isDryRun {
+	if order.IsDryRun {
 		removal = "to be removed"
 	}
 	view := appliedView{
@@ -126,9 +165,19 @@ func (e *env) reportApplied(host, node string, r site.Report, isDryRun bool) app
 	for _, note := range r.Notes {
 		e.warn("note: {}: {}", host, fmt.Sprintf("%.2000s", term.SafeText(note)))
 	}
+	e.printText("%s: %s", host, describeApplied(r, order))
+	return view
+}
+
+// describeApplied returns the last line for a host.
+func describeApplied(r site.Report, order site.Order) string {
 	result := "applied"
 	switch {
-	case isDryRun:
+	case order.IsCheck && r.IsUpToDate():
+		result = "up to date"
+	case order.IsCheck:
+		result = "not up to date"
+	case order.IsDryRun:
 		result = "checked; --dry-run has changed nothing"
 	case len(r.New)+len(r.Changed)+len(r.Removed) == 0:
 		result = "unchanged"
@@ -136,8 +185,7 @@ func (e *env) reportApplied(host, node string, r site.Report, isDryRun bool) app
 	if !r.HasAgent {
 		result += "; its agent does not run"
 	}
-	e.printText("%s: %s", host, result)
-	return view
+	return result
 }
 
 // undoInterruptedApply restores the files of a home before the agent reads them.

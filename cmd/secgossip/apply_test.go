@@ -13,7 +13,7 @@ func TestReportOfAHostCannotImitateAnotherHost(t *testing.T) {
 	var out strings.Builder
 	(&env{stdout: &out, stderr: &out}).reportApplied("web-1", lie, site.Report{
 		New: lies, Changed: lies, Removed: lies, OnlyOnHost: lies, LostSigners: lies, Restart: lies, Notes: lies, Copies: lie,
-	}, false)
+	}, site.Order{})
 	for line := range strings.Lines(out.String()) {
 		if !strings.HasPrefix(strings.TrimPrefix(line, "secgossip: note: "), "web-1: ") || strings.Contains(line, "\x1b") {
 			t.Errorf("got the line %q, want escaped text after web-1", line)

@@ -4,33 +4,45 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/install"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func newInstallCmd(e *env) *cobra.Command {
-	var hostLists []string
+	choice := &hostChoice{viaCommand: problem.Here("secgossip install PACKAGES --via HOST")}
 	cmd := &cobra.Command{
-		Use:     "install PACKAGES",
-		Short:   "Install or upgrade secgossip on hosts, by ssh",
-		Example: "  secgossip install bin/packages --via root@203.0.113.7,deploy@192.0.2.33",
-		Args:    checkOneArgWithHosts,
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			if len(args) > 0 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
+		Use:   "install PACKAGES {HOSTS | --via HOST}",
+		Short: "Install or upgrade secgossip on hosts, by ssh",
+		Example: "  secgossip install bin/packages --via root@203.0.113.7,deploy@192.0.2.33\n" +
+			"  secgossip install bin/packages site/hosts",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 && !choice.hasVia() {
+				return nil
 			}
-			return []string{"deb", "rpm", "gz"}, cobra.ShellCompDirectiveFilterFileExt
+			return checkOneArgWithHosts(cmd, args)
+		},
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			switch len(args) {
+			case 0:
+				return []string{"deb", "rpm", "gz"}, cobra.ShellCompDirectiveFilterFileExt
+			case 1:
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return nil, cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			hosts, err := parseHosts(strings.Join(hostLists, ","))
-			if err != nil {
+			hostsFile := ""
+			if len(args) == 2 {
+				hostsFile = args[1]
+			}
+			if err := choice.readHosts(hostsFile); err != nil {
 				return err
 			}
 			packages, err := install.FindPackages(args[0])
@@ -40,18 +52,17 @@ func newInstallCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			return e.installOnHosts(ctx, hosts, packages)
+			return e.installOnHosts(ctx, choice, packages)
 		},
 	}
-	cmd.Flags().StringArrayVar(&hostLists, "via", nil, "install on each `HOST[,HOST...]` in turn, by ssh; repeatable")
-	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
+	e.addHostFlags(cmd, choice, "install on")
 	return cmd
 }
 
 // installView is the JSON output of `install`.
 type installView struct {
 	Hosts   []installedView `json:"hosts"`
-	Missing []string        `json:"missing"` // the host that has failed, and all later hosts
+	Missing []string        `json:"missing"` // the hosts that were skipped, have failed or were not tried
 }
 
 // installedView is the result of `install` on one host.
@@ -61,30 +72,43 @@ type installedView struct {
 	Version string          `json:"version"`
 	From    string          `json:"from,omitempty"`
 	Form    string          `json:"form"`
+
+	IsAgentStopped bool `json:"agent_stopped,omitempty"`
 }
 
-// installOnHosts handles one host after the other, and stops at the first failure.
-func (e *env) installOnHosts(ctx context.Context, hosts []string, packages install.Packages) error {
+// installOnHosts handles one host after the other.
+func (e *env) installOnHosts(ctx context.Context, choice *hostChoice, packages install.Packages) error {
 	view := installView{Hosts: []installedView{}}
 	var err error
-	view.Missing, err = e.visitHosts(hosts, func(host string) error {
-		r, err := e.installOnHost(ctx, host, packages)
+	view.Missing, err = e.visitHosts(ctx, choice, func(host site.Host, login via.Login) error {
+		r, err := e.installOnHost(ctx, host, login, packages)
 		if err != nil {
 			return err
 		}
-		view.Hosts = append(view.Hosts, installedView{host, r.Outcome, r.Version, r.From, r.Form})
+		view.Hosts = append(view.Hosts,
+			installedView{host.Label(), r.Outcome, r.Version, r.From, r.Form, r.IsAgentStopped})
 		if r.From != "" {
-			e.printText("%s: %s from %s to %s (%s)", host, r.Outcome, term.SafeText(r.From), r.Version, r.Form)
+			e.printText("%s: %s from %s to %s (%s)", host.Label(), r.Outcome, term.SafeText(r.From), r.Version, r.Form)
 		} else {
-			e.printText("%s: %s %s (%s)", host, r.Outcome, r.Version, r.Form)
+			e.printText("%s: %s %s (%s)", host.Label(), r.Outcome, r.Version, r.Form)
+		}
+		if r.IsAgentStopped {
+			e.warn("note: {}: its agent does not run; start it there with {}",
+				host.Label(), problem.OnOther("systemctl start secgossip"))
 		}
 		return nil
 	})
 	return errors.Join(err, e.printJSON(view))
 }
 
-func (e *env) installOnHost(ctx context.Context, host string, packages install.Packages) (install.Result, error) {
-	shell, err := via.OpenShell(ctx, host, &e.prompter)
+func (e *env) installOnHost(
+	ctx context.Context, host site.Host, login via.Login, packages install.Packages,
+) (install.Result, error) {
+	identity, err := e.findExpectedIdentity(host)
+	if err != nil {
+		return install.Result{}, err
+	}
+	shell, err := via.OpenShell(ctx, login, &e.prompter)
 	if err != nil {
 		return install.Result{}, err
 	}
@@ -92,18 +116,38 @@ func (e *env) installOnHost(ctx context.Context, host string, packages install.P
 	progress := term.NewProgress(e.stderr, time.Now())
 	defer progress.Erase()
 	_, isTerminal := term.TerminalOf(e.stderr)
-	showProgress := func(text string, isWaiting bool) {
-		if isTerminal || isWaiting {
-			progress.UpdateNode(host, text, "")
-		}
+	target := install.Host{
+		Shell: shell, Identity: identity,
+		ShowProgress: func(text string, isWaiting bool) {
+			if isTerminal || isWaiting {
+				progress.UpdateNode(host.Label(), text, "")
+			}
+		},
+		ShowNote: func(text string) {
+			progress.Erase()
+			e.warn("note: {}: {}", host.Label(), term.SafeText(text))
+		},
 	}
-	result, err := install.Host{Shell: shell, ShowProgress: showProgress}.Install(ctx, packages, e.timeout)
+	result, err := target.Install(ctx, packages, e.timeout)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return result, problem.New(fmt.Errorf("the installation on %s was interrupted", host),
+		return result, problem.New(fmt.Errorf("the installation on %s was interrupted", host.Label()),
 			"the host finishes a step that it has begun; repeat the command, which continues")
 	case err != nil:
-		return result, fmt.Errorf("on %s: %w", host, err)
+		return result, fmt.Errorf("on %s: %w", host.Login, err)
 	}
 	return result, nil
+}
+
+// findExpectedIdentity returns the identity that a line demands. For a host of --via, it needs no home.
+func (e *env) findExpectedIdentity(host site.Host) (install.Identity, error) {
+	if host.Node == "" {
+		return install.Identity{}, nil
+	}
+	home, err := e.home()
+	if err != nil {
+		return install.Identity{}, err
+	}
+	id, err := home.Cluster()
+	return install.Identity{Node: host.Node, Cluster: id}, err
 }

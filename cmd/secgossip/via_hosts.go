@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -40,21 +39,8 @@ func parseHosts(list string) ([]string, error) {
 // checkOneArgWithHosts checks the arguments of a command with a list of hosts. A space in that list adds an argument.
 func checkOneArgWithHosts(cmd *cobra.Command, args []string) error {
 	err := usageArgs(cobra.ExactArgs(1))(cmd, args)
-	if len(args) > 1 {
+	if len(args) > 1 && cmd.Flags().Changed("via") {
 		return problem.New(err, "separate the hosts of --via by commas, without spaces")
 	}
 	return err
-}
-
-// visitHosts calls visit for each host, and stops at the first error. It returns that host and all later hosts.
-func (e *env) visitHosts(hosts []string, visit func(host string) error) (missing []string, err error) {
-	for i, host := range hosts {
-		if err := visit(host); err != nil {
-			if later := hosts[i+1:]; len(later) > 0 {
-				e.warn("not tried: {}", term.SafeText(strings.Join(later, ", ")))
-			}
-			return hosts[i:], err
-		}
-	}
-	return []string{}, nil // JSON shows an empty list, and not null
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -21,7 +22,7 @@ const (
 	// maxStepLines limits the output of one step.
 	maxStepLines = 10_000
 	// maxFacts limits the memory for the facts of one step.
-	maxFacts = 16
+	maxFacts = 32
 	// shownLines is the number of the host's last lines in the error of a step.
 	shownLines = 8
 	// chunkSize is the number of bytes between two reports of progress.
@@ -37,9 +38,16 @@ type Shell interface {
 // Host is a host that gets a package.
 type Host struct {
 	Shell Shell
+	// Identity is the node that the host must be. The zero value accepts each host.
+	Identity Identity
 	// ShowProgress receives a few words about the current step. isWaiting is true if another process delays the step.
 	ShowProgress func(text string, isWaiting bool)
+	// ShowNote receives a warning, whose text is untrusted.
+	ShowNote func(text string)
 }
+
+// stateManual is the state of an agent that the service has not started.
+const stateManual = "manual"
 
 // facts is the state of a host. The host is not trusted, so callers escape each text. Hashes are hexadecimal SHA-256.
 type facts struct {
@@ -50,12 +58,20 @@ type facts struct {
 	version           string // of the installed program
 	installedHash     string
 	localHash         string // of /usr/local/bin/secgossip, if that file overrides a deb or rpm
+	identity          Identity
 
-	state          string // ActiveState of the service, or "manual"; empty without an agent
+	is32Bit         bool // the programs of the system have 32 bits, although its kernel may have 64
+	isHeld          bool // by `apt-mark hold`
+	isUsrReadOnly   bool
+	isLocalReadOnly bool // /usr/local
+	isUnitLate      bool // at boot, systemd would look for the unit before it mounts /usr/local
+
+	state          string // ActiveState of the service, or stateManual; empty without an agent
 	hasJob         bool   // systemd starts or stops the service
 	runningHash    string
 	runningPath    string
 	runningVersion string
+	startObstacle  string            // the agent's report that it would not start again
 	members        map[string]string // states by name; empty if the agent does not answer
 }
 
@@ -76,12 +92,30 @@ func (h Host) describe() (facts, error) {
 		isIncomplete: got["incomplete"] != "", version: program.Version,
 		installedHash: got["installed"], localHash: got["local"],
 		state: got["state"], hasJob: got["job"] != "", runningHash: got["running"], runningPath: got["path"],
+		is32Bit: got["bits"] == "32", isHeld: got["selection"] == "hold", isUnitLate: got["late-unit"] != "",
+		isUsrReadOnly: got["read-only-usr"] != "", isLocalReadOnly: got["read-only-local"] != "",
+		identity: parseIdentity(got["credential"], got["bundle"]), startObstacle: findStartObstacle(got["handlers"]),
 		runningVersion: info.Agent.Release, members: make(map[string]string),
 	}
 	for _, m := range list.Members {
 		f.members[m.Name] = cmp.Or(m.State, m.Status) // an older agent reports no state
 	}
 	return f, err
+}
+
+// findStartObstacle returns the agent's report that it would not start again, or "". It reads the JSON of `handlers`,
+// because `status` also has the reports of other members.
+func findStartObstacle(handlersJSON string) string {
+	var list struct {
+		UnusedFiles []struct{ Reason string } `json:"unused_files"`
+	}
+	_ = json.Unmarshal([]byte(handlersJSON), &list) // the text is empty if the agent does not answer
+	for _, file := range list.UnusedFiles {
+		if strings.HasPrefix(file.Reason, settings.NoStartLabel) {
+			return file.Reason
+		}
+	}
+	return ""
 }
 
 // sendPackage transfers a package. The host checks its hash.
@@ -118,6 +152,8 @@ func (h Host) readStep(action string) (map[string]string, error) {
 		case key == "failed":
 			return nil, problem.New(errors.New(strings.Join(slices.Insert(messages, 0, "cannot "+action+":"), "\n")),
 				"fix that, and repeat the command")
+		case key == "note":
+			h.ShowNote(fmt.Sprintf("%.500s", value))
 		case key == "busy":
 			h.ShowProgress("waiting for the package manager, which another process uses", true)
 		case len(got) < maxFacts:

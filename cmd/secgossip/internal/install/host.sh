@@ -15,16 +15,39 @@ describe() {
 	if [ -n "$status" ] && [ "$status" != not-installed ] && [ "$status" != config-files ]; then
 		echo "fact form deb"
 		[ "$status" = installed ] || echo "fact incomplete yes"
+		print_fact selection dpkg-query -W -f '${db:Status-Want}' secgossip
 	elif rpm -q secgossip >/dev/null 2>&1; then
 		echo "fact form rpm"
 	elif [ -e /usr/local/bin/secgossip ]; then
 		echo "fact form tar"
 		program=/usr/local/bin/secgossip
 	fi
-	echo "fact version $("$program" --json version 2>/dev/null | tr -d '\n')"
+	print_fact version "$program" --json version
 	echo "fact installed $(hash_file "$program")"
 	[ /usr/local/bin/secgossip -ef "$program" ] || echo "fact local $(hash_file /usr/local/bin/secgossip)"
+	print_fact credential base64 "${SECGOSSIP_HOME:-/etc/secgossip}/node/node.cred"
+	print_fact bundle base64 "${SECGOSSIP_HOME:-/etc/secgossip}/bundle.pem"
+	describe_system
 	describe_agent
+}
+
+# describe_system prints the properties that some forms of the package cannot cope with.
+describe_system() {
+	case $(dpkg --print-architecture 2>/dev/null) in
+	armel | armhf | i386) echo "fact bits 32" ;;
+	*) print_fact bits getconf LONG_BIT ;;
+	esac
+	[ -w /usr/bin ] || echo "fact read-only-usr yes"
+	prefix=/usr/local
+	[ -e $prefix ] || prefix=/usr
+	[ -w $prefix ] || echo "fact read-only-local yes"
+
+	# systemd reads its units when only / and /usr are mounted. A copy of the unit in /etc solves that.
+	[ -d /run/systemd/system ] || return 0
+	case $(findmnt --noheadings --first-only --output TARGET --target $prefix/ 2>/dev/null) in
+	'' | / | /usr) ;;
+	*) [ -f /etc/systemd/system/secgossip.service ] || echo "fact late-unit yes" ;;
+	esac
 }
 
 describe_agent() {
@@ -40,9 +63,17 @@ describe_agent() {
 	echo "fact state $state"
 	echo "fact job $(echo "$unit" | sed -n 's/^Job=//p')"
 	echo "fact running $(hash_file "/proc/$pid/exe")"
-	echo "fact path $(readlink "/proc/$pid/exe" | tr -d '\n')"
-	echo "fact info $(secgossip --json info 2>/dev/null </dev/null | tr -d '\n')"
-	echo "fact members $(secgossip --json members 2>/dev/null </dev/null | tr -d '\n')"
+	print_fact path readlink "/proc/$pid/exe"
+	print_fact info secgossip --json info
+	print_fact members secgossip --json members
+	print_fact handlers secgossip --json handlers
+}
+
+# print_fact KEY COMMAND... prints the output of a command as one fact. The echo of dash would interpret backslashes.
+print_fact() {
+	key=$1
+	shift
+	printf 'fact %s %s\n' "$key" "$("$@" 2>/dev/null </dev/null | tr -d '\n')"
 }
 
 # An agent in a container has another root folder, and does not count.
@@ -70,14 +101,21 @@ receive() {
 # The command writes to no connection, so it also finishes without the laptop.
 run_manager() {
 	for _ in $(seq 600); do
-		output=$("$@" 2>&1 </dev/null) && return
+		if output=$("$@" 2>&1 </dev/null); then
+			printf '%s\n' "$output" | sed -n 's/^secgossip: */fact note /p' # warnings of the package's scripts
+			return 0
+		fi
 		case $output in
-		*'locked by another process'* | *'transaction lock'*'temporarily unavailable'*) echo "fact busy yes" ;;
+		*' locked by '*' process'* | *'transaction lock'*'temporarily unavailable'*) echo "fact busy yes" ;;
+		*'does not verify: no signature'*)
+			echo "fact needs-signature yes"
+			return 0
+			;;
 		*) break ;;
 		esac
 		sleep 1
 	done
-	echo "$output"
+	printf '%s\n' "$output"
 	return 1
 }
 

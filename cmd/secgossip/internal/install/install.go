@@ -45,6 +45,8 @@ type Result struct {
 	Form    string // deb, rpm or tar
 	Version string
 	From    string // the former version, as the untrusted host reports it
+
+	IsAgentStopped bool // the host has the identity of a node, but no agent runs
 }
 
 // Install gives the host the program of its package. If an agent ran, Install waits until that program runs and meets
@@ -57,6 +59,9 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 	if err != nil {
 		return Result{}, err
 	}
+	if err := before.checkIdentity(h.Identity); err != nil {
+		return Result{}, err
+	}
 	file, err := packages.choose(before)
 	if err != nil {
 		return Result{}, err
@@ -65,6 +70,22 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 	if err != nil {
 		return Result{}, err
 	}
+	result, err := h.updateProgram(ctx, p, before, packages.isNamed, timeout)
+	if err != nil {
+		return Result{}, err
+	}
+	if p.form == "tar" && before.isUnitLate {
+		h.ShowNote("/usr/local is a separate mount, so systemd may miss the unit at boot. On that host, run " +
+			"`cp /usr/local/lib/systemd/system/secgossip.service /etc/systemd/system/`")
+	}
+	result.IsAgentStopped = before.identity.Node != "" && before.state == ""
+	return result, nil
+}
+
+// updateProgram takes the steps that a host with the facts before still needs.
+func (h Host) updateProgram(
+	ctx context.Context, p contents, before facts, canDowngrade bool, timeout time.Duration,
+) (_ Result, err error) {
 	result := Result{Outcome: Upgraded, Form: p.form, Version: p.version}
 	result.From = fmt.Sprintf("%.64s", cmp.Or(before.runningVersion, before.version, "an unknown version"))
 	isInstalled := p.hasProgram(before.installedHash) && !before.isIncomplete && before.form != ""
@@ -74,23 +95,29 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 			errors.New("/usr/local/bin/secgossip is another program, and would run instead of the package's program"),
 			"nothing was changed there; remove that file, and repeat the command")
 	case isInstalled && (before.state == "" || p.hasProgram(before.runningHash) && !before.hasJob):
-		if before.state != "manual" { // a repeated line must not pass an agent that has failed the check
+		if before.state != stateManual { // a repeated line must not pass an agent that has failed the check
 			err = h.awaitAgent(ctx, p, facts{state: before.state}, startTimeout+timeout)
 		}
 		return Result{Outcome: Unchanged, Form: p.form, Version: p.version}, err
 	case before.installedHash == "" && before.state == "":
 		result.Outcome, result.From = Installed, ""
-	case compareVersions(before.version, p.version) > 0 && !packages.isNamed:
+	case compareVersions(before.version, p.version) > 0 && !canDowngrade:
 		return Result{}, problem.New(
 			fmt.Errorf("the host has version %.64q, which is newer than %s", before.version, p.version),
 			"nothing was changed there; to downgrade, name the file {} instead of its folder", p.path)
 	case compareVersions(result.From, p.version) > 0:
 		result.Outcome = Downgraded
 	}
+	if err := before.checkCanInstall(p.packageFile); err != nil && !isInstalled {
+		return Result{}, err
+	}
+	if err := before.checkRestart(); err != nil {
+		return Result{}, err
+	}
 	if isInstalled {
 		_, err = h.runStep("restart\n", "restart the agent")
 	} else {
-		err = h.installPackage(p)
+		err = h.installPackage(p, before)
 	}
 	if err != nil {
 		return Result{}, err
@@ -99,12 +126,15 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 }
 
 // installPackage transfers and installs a package. The host then begins to restart a running service.
-func (h Host) installPackage(p contents) error {
+func (h Host) installPackage(p contents, before facts) error {
 	if err := h.sendPackage(p.data); err != nil {
 		return err
 	}
 	h.ShowProgress("installing", false)
-	_, err := h.runStep(p.form+"\n", "install the package")
+	got, err := h.runStep(p.form+"\n", "install the package")
+	if got["needs-signature"] != "" {
+		return before.newSignatureError(p.packageFile)
+	}
 	return err
 }
 

@@ -76,9 +76,14 @@ func (p Packages) choose(host facts) (packageFile, error) {
 	if name, ok := map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm"}[architecture]; ok {
 		architecture = name
 	}
-	forms := []string{host.form}
-	if host.form == "" {
-		forms = slices.DeleteFunc([]string{host.manager, "tar"}, func(form string) bool { return form == "" })
+	forms := []string{host.manager, "tar"}
+	switch {
+	case host.form != "":
+		forms = []string{host.form}
+	case host.manager == "":
+		forms = []string{"tar"}
+	case host.is32Bit && strings.HasSuffix(architecture, "64"):
+		forms = []string{"tar"} // the package manager refuses the kernel's architecture, but the static program runs
 	}
 	if host.system != "Linux" {
 		return packageFile{}, fmt.Errorf("the system is %.40q, and the packages need Linux", host.system)

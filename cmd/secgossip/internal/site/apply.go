@@ -19,6 +19,7 @@ type Order struct {
 	Files    []File
 	Prune    bool // remove the files of an earlier order that Files lacks
 	IsDryRun bool // compare and check, but change nothing
+	IsCheck  bool // the dry run only asks whether the host is up to date
 }
 
 // Report describes the effect of an Order on one host.
@@ -31,6 +32,13 @@ type Report struct {
 	Restart     []string // changed settings that need a restart
 	Notes       []string // warnings of the check
 	HasAgent    bool     // an agent runs with the home
+
+	IsInterrupted bool // a dry run has found the files of an interrupted Apply
+}
+
+// IsUpToDate reports whether the host had exactly the files of the order.
+func (r Report) IsUpToDate() bool {
+	return len(r.New)+len(r.Changed)+len(r.Removed)+len(r.OnlyOnHost) == 0 && !r.IsInterrupted
 }
 
 // Agent is the agent of the home that Apply changes.
@@ -57,14 +65,22 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 		return Report{}, problem.New(fmt.Errorf("another apply is changing %s", folder), "repeat the command later")
 	}
 	defer lock.Close()
-	s := staging{folder, os.Rename}
+	s := staging{home: folder, rename: os.Rename}
+	isInterrupted := order.IsDryRun && s.hasUnfinishedChanges()
+	if isInterrupted {
+		s.subfolder = "dry-run"
+	}
 	if err := s.undoChanges(); err != nil { // left by a crash
 		return Report{}, err
 	}
 	report, err := s.applyOrder(order, agent)
+	if isInterrupted {
+		report.IsInterrupted = true
+		report.Notes = append(report.Notes, "an apply was interrupted; the next apply, start or reload undoes it")
+	}
 	if _, isOfDisk := errors.AsType[*os.PathError](err); isOfDisk && problem.FixOf(err) == nil {
 		inHome := &os.PathError{Path: s.pathOf(""), Err: err} // the fix must name a folder that still exists
-		err = problem.New(err, "nothing was changed; {}", disk.SuggestWriteFix(inHome))
+		err = problem.New(err, "nothing was changed there; {}", disk.SuggestWriteFix(inHome))
 	}
 	return report, err
 }
@@ -165,8 +181,8 @@ func keepCopies(home string, changes []change) (copies string, err error) {
 // Recover restores the former files if a crash has interrupted Apply, and reports whether it found such a change. It
 // does nothing while Apply runs.
 func Recover(home homedir.Home) (isUndone bool, _ error) {
-	s := staging{string(home), os.Rename}
-	if _, err := os.Stat(s.pathOf(fileUndo)); err != nil || lockOf(s.home).LockedBy() != "" {
+	s := staging{home: string(home), rename: os.Rename}
+	if !s.hasUnfinishedChanges() || lockOf(s.home).LockedBy() != "" {
 		return false, nil
 	}
 	lock, err := lockOf(s.home).Lock()

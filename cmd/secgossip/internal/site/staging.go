@@ -18,19 +18,29 @@ import (
 //	former-N    a hard link to the file that change N replaces or removes, so that an undo needs no disk space
 //	undo.json   the list of changes, from before the first rename until after the last rename
 //	view/       the home as it will be, for the check
+//	dry-run/    the staging of a dry run, if the other files belong to an interrupted change
 //
 // While undo.json exists, the former files are the valid files. disk.Transact cannot do this job, because it never
 // undoes a rename, and because it keeps the owner, the mode and the link of a replaced file.
 type staging struct {
-	home   string
-	rename func(from, to string) error // os.Rename, except in tests
+	home      string
+	subfolder string                      // usually empty
+	rename    func(from, to string) error // os.Rename, except in tests
 }
 
 const fileUndo = "undo.json"
 
-func (s staging) pathOf(name string) string { return filepath.Join(s.home, "staging.tmp-apply", name) }
-func (s staging) newPath(n int) string      { return s.pathOf(fmt.Sprint("new-", n)) }
-func (s staging) formerPath(n int) string   { return s.pathOf(fmt.Sprint("former-", n)) }
+func (s staging) pathOf(name string) string {
+	return filepath.Join(s.home, "staging.tmp-apply", s.subfolder, name)
+}
+
+func (s staging) newPath(n int) string    { return s.pathOf(fmt.Sprint("new-", n)) }
+func (s staging) formerPath(n int) string { return s.pathOf(fmt.Sprint("former-", n)) }
+
+func (s staging) hasUnfinishedChanges() bool {
+	_, err := os.Stat(s.pathOf(fileUndo))
+	return err == nil
+}
 
 // stageFiles creates the folder, and writes the new files into it.
 func (s staging) stageFiles(changes []change) error {

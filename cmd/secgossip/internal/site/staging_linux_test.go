@@ -39,7 +39,7 @@ func expectTree(t *testing.T, root string, want map[string]string) {
 
 // stageEachKind returns a home with a staged change of each kind, and the files of that home before the staging.
 func stageEachKind(t *testing.T) (staging, []change, map[string]string) {
-	s := staging{t.TempDir(), os.Rename}
+	s := staging{home: t.TempDir(), rename: os.Rename}
 	must(t, os.Chmod(s.home, 0o755))
 	writeFiles(t, s.home, "node/key", "", "handlers/changed", script, "handlers/old", script, "signers/old", script,
 		"config.d/old.yaml", script, "config.d/changed.yaml", "",

@@ -1,6 +1,7 @@
 package via
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os/signal"
@@ -17,11 +18,12 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
 )
 
 // ApplyFiles sends an order to the host, unless the host is too old or is no valid node of the laptop's cluster.
-// The texts of the report are untrusted.
-func (l Laptop) ApplyFiles(order site.Order) (site.Report, error) {
+// The host must have the name node, unless that is empty. The texts of the report are untrusted.
+func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error) {
 	described, err := l.callHost(request{})
 	if err != nil {
 		return site.Report{}, err
@@ -31,7 +33,7 @@ func (l Laptop) ApplyFiles(order site.Order) (site.Report, error) {
 			"nothing was changed there; upgrade it with {}",
 			problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
 	}
-	if err := l.checkMember(l.Membership.Node); err != nil {
+	if err := l.checkMember(cmp.Or(node, l.Membership.Node)); err != nil {
 		return site.Report{}, err
 	}
 	got, err := l.callHost(request{Apply: &order})

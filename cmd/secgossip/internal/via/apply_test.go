@@ -33,12 +33,13 @@ func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
 		{answer{CanApply: true}, "no member", false},
 		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2"}}, "another cluster", false},
 		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2", Cluster: cluster, IsEnded: true}}, "evicted", false},
+		{answer{CanApply: true, Membership: homedir.Membership{Node: "db-1", Cluster: cluster}}, "and not web-2", false},
 		{answer{CanApply: true, Membership: member}, "no result", true},
 	} {
 		line, _ := json.Marshal(c.host)
 		sent := new(sentText)
 		host := &Host{input: sent, lines: newLineReader(strings.NewReader(strings.Repeat(string(line)+"\n", 2))), endSSH: func() {}}
-		_, err := Laptop{home, host}.ApplyFiles(site.Order{Files: []site.File{{Name: "handlers/greet"}}})
+		_, err := Laptop{home, host}.ApplyFiles("web-2", site.Order{Files: []site.File{{Name: "handlers/greet"}}})
 		if got := strings.Contains(sent.String(), "greet"); err == nil || !strings.Contains(err.Error(), c.want) || got != c.getsFiles {
 			t.Errorf("got %v, and sent files: %v; want %q and %v", err, got, c.want, c.getsFiles)
 		}

@@ -82,8 +82,9 @@ var errOtherCluster = errors.New("belongs to another cluster")
 
 // reuseHint returns the steps for a host that has the identity of another cluster.
 func reuseHint() problem.Fix {
-	return problem.Do("nothing was changed; check --via. To reuse the host, evict it from its cluster, "+
-		"and run {} on it as root. Then repeat the command", wipeCommand())
+	return problem.Do("nothing was changed there; check the login, and that --home names the right cluster. "+
+		"To reuse the host, evict it from its cluster, and run {} on it as root. Then repeat the command",
+		wipeCommand())
 }
 
 // wipeCommand returns the command that removes the identity and the state of a host, unless it has a root key.
@@ -107,7 +108,7 @@ func (l Laptop) checkCluster() error {
 		return err
 	case l.Membership.Node == "":
 		return problem.New(l.newWrongHostError(errors.New("is no member")),
-			"nothing was changed; check --via, or add that host with {}",
+			"nothing was changed there; check the login, or add that host with {}",
 			problem.Here("secgossip invite NAME --via {1}", l.Destination))
 	case l.Membership.Cluster != cluster:
 		return l.newWrongHostError(errOtherCluster)
@@ -132,7 +133,7 @@ func (l Laptop) checkMember(name pki.Name) error {
 
 func (l Laptop) newWrongHostError(fact error) error {
 	return problem.New(fmt.Errorf("%w: %s %w", session.ErrUsage, l.Destination, fact),
-		"nothing was changed; check the name and --via")
+		"nothing was changed there; check the name, the login and --home")
 }
 
 // Promote makes the host a keeper, unless it is a keeper already.

@@ -45,13 +45,22 @@ const (
 	shownBannerLines = 5
 )
 
+// ErrNoLogin is returned if ssh fails before the host has taken any step.
+var ErrNoLogin = errors.New("ssh cannot log in")
+
+// Login names a host for ssh.
+type Login struct {
+	Destination    string
+	ConnectTimeout time.Duration // zero keeps the setting of ssh
+}
+
 // logIn runs a remote command that prints the greeting, and waits for the greeting.
-func logIn(ctx context.Context, destination, command string, prompter *prompt.Prompter) (*Host, error) {
-	t, err := parseDestination(destination)
+func logIn(ctx context.Context, login Login, command string, prompter *prompt.Prompter) (*Host, error) {
+	t, err := parseDestination(login.Destination)
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Destination: destination}
+	h := &Host{Destination: login.Destination, connectTimeout: login.ConnectTimeout}
 	h.address, h.HasBastion = t.readSettings(ctx)
 	sshCtx, endSSH := context.WithCancel(ctx)
 	h.endSSH = endSSH
@@ -75,7 +84,7 @@ func logIn(ctx context.Context, destination, command string, prompter *prompt.Pr
 	for _, line := range banner { // a cloud image names the right account here
 		fmt.Fprintf(escapingWriter{prompter.Stderr}, "%.500s\n", line)
 	}
-	return nil, explainLogin(destination, t, h.ssh.ProcessState.ExitCode())
+	return nil, explainLogin(login.Destination, t, h.ssh.ProcessState.ExitCode())
 }
 
 // awaitGreeting reports whether the greeting has arrived. If not, it also returns the host's last lines.
@@ -96,12 +105,13 @@ func (h *Host) awaitGreeting() (banner []string, hasGreeting bool) {
 // explainLogin returns the error for the exit code of a login that has printed no greeting.
 func explainLogin(destination string, t target, exitCode int) error {
 	fail := func(fact, hint string, args ...any) error {
-		return problem.New(errors.New(fact), "nothing was changed; "+hint, args...)
+		return problem.New(errors.New(fact), "nothing was changed on {}; {}", t.host, problem.Do(hint, args...))
 	}
 	install := problem.Here("secgossip install PACKAGES --via {1}", destination)
 	switch exitCode {
 	case exitSSHFails, exitBySignal:
-		return fail("ssh cannot log in to "+destination, "make {} work, and repeat the command", t.formatLogin())
+		return problem.New(fmt.Errorf("%w to %s", ErrNoLogin, destination),
+			"nothing was changed on {}; make {} work, and repeat the command", t.host, t.formatLogin())
 	case exitNoProgram:
 		return fail("secgossip is not installed on "+destination, "run {}, and repeat the command", install)
 	case exitOldProgram:

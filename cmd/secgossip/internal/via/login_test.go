@@ -99,7 +99,7 @@ func TestFailedLoginNamesItsCause(t *testing.T) {
 	} {
 		installPrograms(t, scripts)
 		var shown strings.Builder
-		_, err := Connect(t.Context(), "web", time.Second, &prompt.Prompter{Stderr: &shown})
+		_, err := Connect(t.Context(), Login{Destination: "web"}, time.Second, &prompt.Prompter{Stderr: &shown})
 		if got := fmt.Sprint(shown.String(), err); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -108,7 +108,7 @@ func TestFailedLoginNamesItsCause(t *testing.T) {
 
 func TestAliasGivesItsAddress(t *testing.T) {
 	installPrograms(t, map[string]string{"id": "echo 0", "secgossip": "echo " + greeting + "; read -r request; echo {}"})
-	host, err := Connect(t.Context(), "web", time.Second, &prompt.Prompter{Stderr: t.Output()})
+	host, err := Connect(t.Context(), Login{Destination: "web"}, time.Second, &prompt.Prompter{Stderr: t.Output()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ const shellCommand = `sh -c 'set -- sh -c "echo ` + greeting + `; exec sh -s"; `
 type Shell struct{ host *Host }
 
 // OpenShell is like Connect, but starts a shell. The caller writes the script first.
-func OpenShell(ctx context.Context, destination string, prompter *prompt.Prompter) (Shell, error) {
-	host, err := logIn(ctx, destination, shellCommand, prompter)
+func OpenShell(ctx context.Context, login Login, prompter *prompt.Prompter) (Shell, error) {
+	host, err := logIn(ctx, login, shellCommand, prompter)
 	return Shell{host}, err
 }
 

@@ -1,0 +1,106 @@
+package install
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// ErrPolicy is returned if the administrator or the distribution of a host forbids the package. The host is unchanged.
+var ErrPolicy = errors.New("the host's policy refuses the package")
+
+// Identity names a node of a cluster. The zero value stands for no node.
+type Identity struct {
+	Node    pki.Name
+	Cluster pki.ClusterID
+}
+
+// parseIdentity returns the identity in a credential and a bundle, both in base64. It does not verify them, because the
+// result only reveals a wrong login.
+func parseIdentity(credentialText, bundleText string) (id Identity) {
+	// The parsers refuse the result of a failed decoding.
+	credential, _ := base64.StdEncoding.DecodeString(credentialText)
+	bundle, _ := base64.StdEncoding.DecodeString(bundleText)
+	if parsed, err := pki.InspectCredential(credential); err == nil {
+		id.Node = parsed.Name
+	}
+	if trust, err := pki.ParseBundle(bundle); err == nil {
+		id.Cluster = trust.Cluster()
+	}
+	return id
+}
+
+// checkIdentity returns a usage error unless the host is the node want. The zero value accepts each host.
+func (f facts) checkIdentity(want Identity) error {
+	switch {
+	case want == Identity{}:
+		return nil
+	case f.identity.Node == "":
+		return problem.New(fmt.Errorf("%w: the host is no member", session.ErrUsage),
+			"nothing was changed there; check the login. A new host needs {}",
+			problem.Here("secgossip install PACKAGES --via HOST"))
+	case f.identity.Cluster != want.Cluster:
+		return problem.New(fmt.Errorf("%w: the host belongs to another cluster", session.ErrUsage),
+			"nothing was changed there; check the login, and that --home names the right cluster")
+	case f.identity.Node != want.Node:
+		return problem.New(
+			fmt.Errorf("%w: the host is the node %.64q, and not %s", session.ErrUsage, f.identity.Node, want.Node),
+			"nothing was changed there; check the name and the login")
+	}
+	return nil
+}
+
+// checkRestart returns an error if a restart of the service would end a working agent.
+func (f facts) checkRestart() error {
+	if f.startObstacle == "" || f.state == stateManual {
+		return nil
+	}
+	return problem.New(errors.New("the installation would restart the agent, which has a mistake in its settings"),
+		"nothing was changed there, because {}. Correct that file, and repeat the command. "+
+			"Or run {} on that host, and repeat the command to install without a start",
+		fmt.Sprintf("%.500s", term.SafeText(f.startObstacle)), problem.OnOther("systemctl stop secgossip"))
+}
+
+// checkCanInstall returns an error if the host must not or cannot take the package.
+func (f facts) checkCanInstall(p packageFile) error {
+	const useImage = "run the container image on that host"
+	switch {
+	case f.isHeld:
+		return problem.New(fmt.Errorf("%w, because secgossip is on hold", ErrPolicy),
+			"nothing was changed there; to allow the change, run {} on that host",
+			problem.OnOther("apt-mark unhold secgossip"))
+	case p.form == "tar" && f.isLocalReadOnly:
+		return problem.New(errors.New("/usr/local is read-only"), "nothing was changed there; "+useImage)
+	case p.form == "tar" || !f.isUsrReadOnly:
+		return nil
+	}
+	err := errors.New("/usr is read-only")
+	if f.form != "" || f.isLocalReadOnly {
+		return problem.New(err, "nothing was changed there; make /usr writable, or "+useImage)
+	}
+	return problem.New(err, "nothing was changed there; {}, or "+useImage, p.suggestArchive())
+}
+
+// newSignatureError returns the error for a host whose rpm has refused the unsigned package.
+func (f facts) newSignatureError(p packageFile) error {
+	err := fmt.Errorf("%w, because its rpm demands a signature", ErrPolicy)
+	if f.form == "" {
+		return problem.New(err, "nothing was changed there; {}", p.suggestArchive())
+	}
+	return problem.New(err, "nothing was changed there; to make an exception, run {}, and then {} on that host",
+		problem.Here("scp {1} HOST:", p.path),
+		problem.OnOther("sudo rpm --upgrade --force --nosignature {1}", filepath.Base(p.path)))
+}
+
+// suggestArchive returns the step that installs the tar archive in the place of a deb or an rpm.
+func (p packageFile) suggestArchive() problem.Fix {
+	archive := strings.TrimSuffix(p.path, p.form) + "tar.gz"
+	return problem.Do("install the tar archive with {}", problem.Here("secgossip install {1} --via HOST", archive))
+}

@@ -1,0 +1,57 @@
+package site
+
+import (
+	"fmt"
+)
+
+// Contents holds the files of several folders, by the path of the folder.
+type Contents map[string][]File
+
+// ReadFolders reads each folder of the lines once. It returns an error unless each line has valid folders, and no two
+// of its folders have the same file.
+func (f HostsFile) ReadFolders() (_ Contents, notes []string, _ error) {
+	contents := make(Contents)
+	for _, h := range f.Hosts {
+		for _, folder := range h.Folders {
+			if _, isRead := contents[folder]; isRead {
+				continue
+			}
+			files, folderNotes, err := ReadFolder(folder)
+			if err != nil {
+				return nil, nil, fmt.Errorf("%s: the folder %q: %w", h.Place, folder, err)
+			}
+			contents[folder] = files
+			for _, note := range folderNotes {
+				notes = append(notes, folder+": "+note)
+			}
+		}
+		if err := contents.checkHost(h); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
+		}
+	}
+	return contents, notes, nil
+}
+
+// ListFiles returns the files in all folders of a host.
+func (c Contents) ListFiles(h Host) (files []File) {
+	for _, folder := range h.Folders {
+		files = append(files, c[folder]...)
+	}
+	return files
+}
+
+func (c Contents) checkHost(h Host) error {
+	if len(h.Folders) == 0 { // --prune would remove all files
+		return fmt.Errorf("%s has no folder; want NAME LOGIN FOLDER", h.Node)
+	}
+	folderOf := make(map[string]string)
+	for _, folder := range h.Folders {
+		for _, file := range c[folder] {
+			if earlier, isTaken := folderOf[file.Name]; isTaken {
+				return fmt.Errorf("%s would get %q from both %q and %q", h.Node, file.Name, earlier, folder)
+			}
+			folderOf[file.Name] = folder
+		}
+	}
+	return checkFiles(c.ListFiles(h)) // the limits apply to the sum
+}
