@@ -8,7 +8,7 @@ import (
 // MaxHistory is the number of finished runs that a Tracker stores for each name.
 const MaxHistory = 20
 
-// Run is an entry in the history of a name. Consecutive failures for one text and one client form one entry.
+// Run is an entry in the history of a name. Consecutive failures of the same work form one entry; see isRepeatOf.
 type Run struct {
 	Value          // for an event, Name, ID and Number describe the event
 	IsEvent bool   `json:",omitempty"`
@@ -19,6 +19,14 @@ type Run struct {
 	End     time.Time `json:",omitzero"`  // end of the latest run; zero while that run is active
 	Failure string    `json:",omitempty"` // empty if the run is active or has succeeded
 	Count   int       // number of runs in the entry
+}
+
+// isRepeatOf reports whether two runs belong to the same event, or to values with the same text and client.
+func (r Run) isRepeatOf(before Run) bool {
+	if r.IsEvent || before.IsEvent {
+		return r.ID == before.ID
+	}
+	return r.Client == before.Client && slices.Equal(r.Text, before.Text)
 }
 
 // BeginRun adds an active run to the history. The caller should save Records before the program starts, so
@@ -44,7 +52,7 @@ func (t *Tracker) FinishRun(name, id, failure string, now time.Time) {
 	run.End, run.Failure = now, failure
 	if i > 0 && failure != "" {
 		before := p.history[i-1]
-		if before.Failure != "" && before.Client == run.Client && slices.Equal(before.Text, run.Text) {
+		if before.Failure != "" && run.isRepeatOf(before) {
 			run.Begin, run.Count = before.Begin, before.Count+1
 			p.history = slices.Delete(p.history, i-1, i)
 		}

@@ -90,3 +90,15 @@ func TestHistoryKeepsTheLastRunsAndMergesRepeatedFailures(t *testing.T) {
 		t.Errorf("got %+v, want the runs from 12, one entry for 50 failures, and a success", got)
 	}
 }
+
+func TestEachFailedEventHasItsOwnEntry(t *testing.T) {
+	tracker, now := new(Tracker), time.Unix(1e9, 0)
+	for i, isEvent := range []bool{true, true, false, true} {
+		id, begin := fmt.Sprint(i), now.Add(time.Duration(i)*time.Minute)
+		tracker.BeginRun(Run{Value: Value{Name: "purge", ID: id}, IsEvent: isEvent, Begin: begin})
+		tracker.FinishRun("purge", id, "exit code 1", begin)
+		if got := tracker.History("purge"); len(got) != i+1 || got[i].Count != 1 || !got[i].Begin.Equal(begin) {
+			t.Fatalf("after run %d: got %+v, want an entry for each run, with its own time", i, got)
+		}
+	}
+}
