@@ -32,7 +32,7 @@ const (
 var farSplits = []time.Duration{120 * time.Second, 130 * time.Second, 140 * time.Second}
 
 var conditions = []condition{
-	{name: "no loss"}, {name: "5 % loss", loss: 0.05}, {name: "20 % loss", loss: 0.2},
+	{name: "no loss"}, {name: "20 % loss", loss: 0.2},
 	{name: "UDP blocked", isUDPBlocked: true}, {name: "one slow host", hasSlowHost: true},
 }
 
@@ -65,8 +65,8 @@ func measureInternet(ctx context.Context, programs []*program) error {
 	return command.Run()
 }
 
-// compareFarClusters measures all conditions and programs at the same time, and prints a table. The splits get
-// clusters of their own, because they take longer than all other measurements together.
+// compareFarClusters measures one condition after the other, and prints a table. All conditions at once would overload
+// a small machine. After an interrupt, the table has the turns so far.
 func compareFarClusters(ctx context.Context, builds []*program, serfBin string) error {
 	if addresses, err := net.InterfaceAddrs(); err != nil || len(addresses) > 0 {
 		return errors.Join(err, errors.New("-far-serf needs an empty network namespace: use -parts internet"))
@@ -78,46 +78,18 @@ func compareFarClusters(ctx context.Context, builds []*program, serfBin string) 
 		}}
 	}
 	programs := append(builds, serfWith("lan"), serfWith("wan"))
-	results := make([][]string, len(conditions)*len(programs))
-	healings := make([][]string, len(results))
-	problems := make([]error, 2*len(results))
-	var running sync.WaitGroup
-	for i := range results {
-		p, c, second := programs[i%len(programs)], conditions[i/len(programs)], len(results)+i
-		running.Go(func() { results[i], problems[i] = runFarCluster(ctx, p, c, i, measureTraffic) })
-		running.Go(func() {
-			if wait(ctx, farStagger) == nil {
-				healings[i], problems[second] = runFarCluster(ctx, p, c, second, measureHealing)
-			}
-		})
-	}
-	running.Wait()
-	for i := range results {
-		for len(results[i]) < len(farRows)-1 {
-			results[i] = append(results[i], "not measured")
-		}
-		results[i] = append(results[i], healings[i]...)
-	}
-	var all table
-	header := []string{"measured", "condition"}
-	for _, p := range programs {
-		header = append(header, p.name)
-	}
-	all.addRow(header...)
-	for row, what := range farRows {
-		for i, c := range conditions {
-			cells := []string{what, c.name}
-			for _, result := range results[i*len(programs):][:len(programs)] {
-				cell := "not measured"
-				if row < len(result) {
-					cell = result[row]
-				}
-				cells = append(cells, cell)
-			}
-			all.addRow(cells...)
+	var turns []farTurn
+	var problems []error
+	for i, c := range conditions {
+		turn, err := runFarTurn(ctx, programs, c, i*2*len(programs))
+		fmt.Fprintln(os.Stderr, turn.describeIdleShare())
+		turns = append(turns, turn)
+		problems = append(problems, err)
+		if ctx.Err() != nil {
+			break
 		}
 	}
-	all.print(os.Stdout)
+	tabulateFarTurns(programs, turns).print(os.Stdout)
 	return errors.Join(problems...)
 }
 

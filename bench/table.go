@@ -9,7 +9,7 @@ import (
 // table is a Markdown table in the format of docs/reference/performance.md. Its first row is the header.
 type table struct {
 	rows  [][]string
-	notes []string // one line for each measurement that was skipped
+	notes []string // lines below the table, such as the reason for a skipped measurement
 }
 
 func (t *table) addRow(cells ...string) { t.rows = append(t.rows, cells) }
