@@ -22,6 +22,15 @@ package: build ## Make Linux packages and clients for macOS and Windows, in bin/
 	@set -e; for platform in $(CLIENTS); do $(call client,$$platform,bin/$$platform/secgossip); done
 	@cd tools/package && $(GO) run . -version $(VERSION) -date $(DATE) -out ../../bin/packages \
 		-runs ../../bin/secgossip $(patsubst %,../../bin/%/secgossip,$(ARCHITECTURES) $(CLIENTS))
+	@used=$$($(GO) env GOVERSION); \
+	if [ "$$(printf '%s\n' "$$used" $(RELEASE_GO) | sort -V | head -n 1)" != $(RELEASE_GO) ]; then \
+		echo "These packages contain the TLS code of $$used. To get the fixes of $(RELEASE_GO), run:"; \
+		echo "  GOTOOLCHAIN=$(RELEASE_GO) make package"; \
+	fi
+
+.PHONY: release-go
+release-go: ## Print the Go version for releases
+	@echo $(RELEASE_GO)
 
 # It needs QEMU and apt, and takes some minutes for each kernel. One alone:
 # make kernels KERNELS=12

@@ -1,0 +1,28 @@
+# Builds the packages for a tag, and attaches them to a draft release. CONTRIBUTING.md has the steps of a release.
+name: release
+on:
+  push:
+    tags: ["v*"]
+permissions:
+  contents: write
+jobs:
+  package:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the version depends on the tags
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+          cache: false
+      - name: Check that the tag matches the version
+        run: test "v$(make -s version)" = "$GITHUB_REF_NAME"
+      - name: Build the packages
+        run: GOTOOLCHAIN=$(make -s release-go) make package
+      - name: Attach the packages
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file CHANGELOG.md bin/packages/*
