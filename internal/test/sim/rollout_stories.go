@@ -211,6 +211,8 @@ func (s *step) cutPowerInStep() {
 }
 
 // loseAgentAfterFailedStep kills the agent of a rollout after one host of a step has failed. Another host is cut off.
+//
+// Past fault: If a rollout lost its agent after a failure, the exit code hid that failure.
 func (s *step) loseAgentAfterFailedStep() {
 	s.foundWithRelease()
 	r := s.newRelease(byRollingSet, len(s.members))

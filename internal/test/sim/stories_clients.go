@@ -12,6 +12,9 @@ import (
 
 // loseKeeperOfClients loses and evicts a keeper just after it has issued two clients. The other keeper has seen only
 // the client job, which must keep working. The client scripts must be listed, and must start no handler.
+//
+// Past fault: After the loss of their keeper, a client failed once, and another client started handlers on one host
+// only.
 func (s *step) loseKeeperOfClients() {
 	s.foundCluster(plainTraits(3, 2))
 	keeper, lost, h := s.members[0], s.members[1], s.members[2]
@@ -41,6 +44,8 @@ func (s *step) loseKeeperOfClients() {
 }
 
 // addGrantToGuest adds a grant to a client that lasts one day. The client must still end after that day.
+//
+// Past fault: A further grant ended the time limit of a client.
 func (s *step) addGrantToGuest() {
 	s.foundCluster(plainTraits(3, 1))
 	guest, keeper := s.addMachine("guest"), s.members[0]

@@ -10,6 +10,8 @@ import (
 // This file has the stories of past faults with wrong clocks.
 
 // setWithWrongClock sets a value while all clocks are 20 days ahead and a host is off. Later sets must work.
+//
+// Past fault: A `set` with a clock 20 days ahead blocked its name.
 func (s *step) setWithWrongClock() {
 	s.foundCluster(plainTraits(3, 1))
 	p := s.beginPeriod(wrongClock, nil)
@@ -28,6 +30,8 @@ func (s *step) setWithWrongClock() {
 
 // startWithClockAhead starts a host whose clock is days ahead, after it has run an event that is still valid. When the
 // clock is right again, the other hosts return, fetch the event and send it back.
+//
+// Past fault: An event ran twice after a start with a clock that was days ahead.
 func (s *step) startWithClockAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	h, others := s.members[0], s.members[1:]
@@ -54,6 +58,8 @@ func (s *step) startWithClockAhead() {
 
 // interruptValueWithClockAhead kills a host during a run for a value, and starts it with a clock that is ahead. The
 // clock is corrected while the agent runs, or before another start. The host must then repeat the run soon.
+//
+// Past fault: After a start with a clock that was days ahead, the next run for a value waited for minutes or days.
 func (s *step) interruptValueWithClockAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[1]
@@ -78,6 +84,8 @@ func (s *step) interruptValueWithClockAhead() {
 
 // setAfterClocksWereAhead replaces a value that has a number from the future. The link is so slow that the agent asks
 // both keepers.
+//
+// Past fault: On a slow link with two keepers, `set` failed if the stored value had a higher number.
 func (s *step) setAfterClocksWereAhead() {
 	t := plainTraits(3, 2)
 	t.roundTrip = time.Second
@@ -97,6 +105,8 @@ func (s *step) setAfterClocksWereAhead() {
 
 // finishRotationWithClocksAhead sets all clocks ahead while a rotation waits for a frozen host. That host rejects the
 // statement that puts the epoch into use, so the keeper must rotate again.
+//
+// Past fault: A host kept its old epoch for hours if all clocks had jumped ahead during a rotation.
 func (s *step) finishRotationWithClocksAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	frozen := s.members[2]
@@ -116,6 +126,8 @@ func (s *step) finishRotationWithClocksAhead() {
 
 // correctClocksInQuery sets all clocks back while a handler is too slow for a query. The end of a query is no fault of
 // the handler, so `status` must not warn.
+//
+// Past fault: If the clock was set back during a query, its deadline counted as a timeout of the handler.
 func (s *step) correctClocksInQuery() {
 	s.foundCluster(plainTraits(3, 1))
 	h, t := s.members[0], s.newTask(0)
@@ -157,6 +169,8 @@ func (s *step) fireDuringClockJump() {
 
 // correctSlowClock sets a clock so far back that the host rejects the certificates of all members. The host must accept
 // them again as soon as its clock is right.
+//
+// Past fault: After the correction of its clock, a host rejected members for up to a minute.
 func (s *step) correctSlowClock() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[0]
@@ -170,6 +184,8 @@ func (s *step) correctSlowClock() {
 }
 
 // rotateWithClocksBehind lets the keeper rotate while all clocks are days behind, and a host cannot store the epoch.
+//
+// Past fault: After the correction of all clocks, a keeper waited 20 s for a host that rejected the date of its epoch.
 func (s *step) rotateWithClocksBehind() {
 	t := plainTraits(3, 1)
 	t.isAged = true
@@ -206,6 +222,8 @@ func (s *step) renewWithClocksAhead() {
 }
 
 // restartAfterClocksWereAhead restarts a host, whose new record then lies between two records of its earlier run.
+//
+// Past fault: After all clocks had been ahead, members reported a restarted host as a copy.
 func (s *step) restartAfterClocksWereAhead() {
 	s.renewWithClocksAhead()
 	s.members[1].killAgent()
@@ -215,6 +233,8 @@ func (s *step) restartAfterClocksWereAhead() {
 }
 
 // promoteAfterClocksWereAhead gives a host a keeper's certificate, which has an earlier date than its present one.
+//
+// Past fault: After all clocks had been ahead, a host that became a keeper ignored its new certificate.
 func (s *step) promoteAfterClocksWereAhead() {
 	s.renewWithClocksAhead()
 	s.signTrustList()
@@ -222,6 +242,8 @@ func (s *step) promoteAfterClocksWereAhead() {
 }
 
 // failRenewalWithClockAhead sets the clock of a host back while the host waits to repeat a renewal.
+//
+// Past fault: If its clock was set back after a failed renewal, a host did not try again for as long.
 func (s *step) failRenewalWithClockAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
@@ -237,6 +259,8 @@ func (s *step) failRenewalWithClockAhead() {
 
 // restartWithEventFromFuture corrects all clocks during a restart. The stored event is not valid yet, and must not
 // count as an event without a handler.
+//
+// Past fault: After a restart with a clock that was set back, a stored event counted as "no handler".
 func (s *step) restartWithEventFromFuture() {
 	s.foundCluster(plainTraits(1, 1))
 	h := s.members[0]
@@ -254,6 +278,8 @@ func (s *step) restartWithEventFromFuture() {
 
 // removeEpochWithClocksAhead removes an epoch while all clocks are ahead and a host is off. That host later rejects the
 // statement, so the keeper must rotate again.
+//
+// Past fault: A host kept an old epoch if its removal was signed while all clocks were ahead.
 func (s *step) removeEpochWithClocksAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	keeper, h := s.members[0], s.members[2]

@@ -58,6 +58,8 @@ func (s *step) askOutcomeAfterRestore() {
 }
 
 // cutPowerAfterFirstBoot cuts the power of hosts that have just enrolled in a prepared home.
+//
+// Past fault: A power cut after `enroll` in a prepared home removed the folder `state`.
 func (s *step) cutPowerAfterFirstBoot() {
 	s.foundCluster(plainTraits(1, 1))
 	invitation := s.members[0].mustRun("", "invite", "--hosts=4")
@@ -74,6 +76,8 @@ func (s *step) cutPowerAfterFirstBoot() {
 
 // cutPowerAfterKill kills an agent between the write and the sync of a result. If the next agent reports that result,
 // it must survive a power cut.
+//
+// Past fault: A result from just before a kill was reported, and then lost in a power cut.
 func (s *step) cutPowerAfterKill() {
 	s.foundCluster(plainTraits(1, 1))
 	h := s.members[0]
@@ -95,6 +99,8 @@ func (s *step) cutPowerAfterKill() {
 
 // cutPowerAfterUnsyncedEvent kills an agent between the write and the sync of an event. The next agent runs that event.
 // After a power cut, the host must not fetch the event again and report it as waiting for a busy handler.
+//
+// Past fault: An event from just before a kill ran, and was delivered again after a power cut.
 func (s *step) cutPowerAfterUnsyncedEvent() {
 	s.foundCluster(plainTraits(2, 1))
 	origin, h := s.members[0], s.members[1]

@@ -14,6 +14,8 @@ import (
 
 // evictClientInRun evicts a client during an idempotent run for its event, and kills the agent. The agent must not
 // repeat the run, and must report that the run had begun.
+//
+// Past fault: An interrupted idempotent run counted as "not run" if its client was evicted.
 func (s *step) evictClientInRun() {
 	s.foundCluster(plainTraits(3, 1))
 	keeper, h, c := s.members[0], s.members[1], s.ci
@@ -43,6 +45,8 @@ func (s *step) evictWithSkewedKeeper() {
 
 // evictWithoutSkewedIssuer evicts a new client while its issuer is off. The issuer's clock runs ahead. The other keeper
 // lacks the enrollment. The eviction must lock the client out anyway, and block its name for a while.
+//
+// Past fault: A new client of a silent keeper survived its eviction.
 func (s *step) evictWithoutSkewedIssuer() {
 	s.foundCluster(plainTraits(3, 2))
 	issuer, keeper := s.members[0], s.members[1]
@@ -107,6 +111,8 @@ func (s *step) evictIssuer() {
 
 // missEventOfEvictedClient lets a host miss an event that expires, and whose client is evicted. The members still have
 // that event, so `status` must not report it as lost.
+//
+// Past fault: `status` reported the expired event of an evicted client as lost.
 func (s *step) missEventOfEvictedClient() {
 	s.foundCluster(plainTraits(2, 1))
 	keeper := s.members[0]
@@ -123,6 +129,9 @@ func (s *step) missEventOfEvictedClient() {
 
 // administerFarKeepers uses keepers with round trips of a second. Each keeper must list the clients of the other
 // keeper, and many simultaneous bans must all succeed.
+//
+// Past fault: On slow links, `pki list` omitted the clients of other keepers, and some of many simultaneous evictions
+// failed.
 func (s *step) administerFarKeepers() {
 	t := plainTraits(3, 2)
 	t.roundTrip = time.Second
@@ -143,6 +152,8 @@ func (s *step) administerFarKeepers() {
 
 // evictWithRivalKeeper evicts hosts at a keeper that is briefly cut off, while the other keeper rotates. The rival's
 // epoch wins half of these ties, and the evicted host has that epoch.
+//
+// Past fault: `evict` succeeded although the epoch of another keeper had won, which the evicted host had.
 func (s *step) evictWithRivalKeeper() {
 	s.foundCluster(plainTraits(3, 2))
 	rival, keeper := s.members[0], s.members[1]
@@ -165,6 +176,8 @@ func (s *step) evictWithRivalKeeper() {
 
 // cutPowerAfterClientEviction loses the unsynced results of an event that no restart delivers again. The host must
 // still report that the runs had begun.
+//
+// Past fault: A power cut just after the eviction of a client removed the record of its runs.
 func (s *step) cutPowerAfterClientEviction() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[0]
@@ -187,6 +200,8 @@ func (s *step) cutPowerAfterClientEviction() {
 
 // returnToEvictedKeeper starts a host with an expired certificate while only an evicted keeper answers. Members would
 // refuse a certificate from that keeper for ever.
+//
+// Past fault: An evicted keeper renewed an expired host, which members then refused for ever.
 func (s *step) returnToEvictedKeeper() {
 	t := plainTraits(3, 2)
 	t.isAged = true
@@ -205,6 +220,8 @@ func (s *step) returnToEvictedKeeper() {
 
 // evictAfterFastKeeper lets the only keeper issue two clients while its clock is 10 minutes ahead. After the correction
 // of that clock, it evicts the first client by name, and the second client by its token.
+//
+// Past fault: Clients and guests from a time with fast clocks survived their eviction.
 func (s *step) evictAfterFastKeeper() {
 	const offset = 10 * time.Minute
 	s.foundCluster(plainTraits(3, 1))

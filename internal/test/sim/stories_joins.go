@@ -6,6 +6,8 @@ import "time"
 
 // joinWithDeadAddress adds a host whose invitation has the address of a host that is off. The new host must list that
 // host before its dial has timed out.
+//
+// Past fault: A new host omitted absent members until its last join address had timed out.
 func (s *step) joinWithDeadAddress() {
 	s.foundCluster(plainTraits(3, 1))
 	keeper, away := s.members[0], s.members[2]
@@ -24,6 +26,8 @@ func (s *step) joinWithDeadAddress() {
 
 // restartBehindNAT restarts all hosts except one, so that only that host stores their earlier incarnations. It must
 // accept the new tags of a member, although neither host can dial the other.
+//
+// Past fault: After a restart behind NAT, another host behind NAT ignored the new tags.
 func (s *step) restartBehindNAT() {
 	s.foundCluster(plainTraits(3, 1))
 	public, h, witness := s.members[0], s.members[1], s.members[2]

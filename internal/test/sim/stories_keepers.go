@@ -47,6 +47,8 @@ func (s *step) stopOnlyKeeper() {
 }
 
 // isolateForFiveWeeks cuts a running host off until its certificate has expired and it has forgotten all members.
+//
+// Past fault: A running host that was cut off for over 30 days never renewed its certificate.
 func (s *step) isolateForFiveWeeks() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
@@ -99,6 +101,8 @@ func newWorstDayStory(procedure func(*step)) func(*step) {
 
 // renewAfterEviction evicts the keeper that has signed a host's certificate. The host must replace that certificate at
 // once, because clients refuse it.
+//
+// Past fault: A host kept the certificate from an evicted keeper for up to 10 s, so clients refused it.
 func (s *step) renewAfterEviction() {
 	s.foundCluster(plainTraits(3, 2))
 	keeper, inviter := s.members[0], s.members[1]
@@ -110,6 +114,8 @@ func (s *step) renewAfterEviction() {
 }
 
 // banDuringSlowRotations bans three names while a member cannot store epochs. The last ban waits for two rotations.
+//
+// Past fault: If a member delayed rotations, the third of three simultaneous bans failed.
 func (s *step) banDuringSlowRotations() {
 	s.foundCluster(plainTraits(2, 1))
 	s.beginPeriod(fullDisk, s.members[1])

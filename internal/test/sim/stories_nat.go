@@ -11,6 +11,8 @@ import (
 
 // restartOnlyPublicHost restarts and restores the only host that accepts connections, so quickly that no member lists
 // it as failed. It must list the members behind NAT as alive again, although it cannot dial them.
+//
+// Past fault: After a quick restart, the only host without NAT listed its members as suspect for minutes.
 func (s *step) restartOnlyPublicHost() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[0]
@@ -28,6 +30,8 @@ func (s *step) restartOnlyPublicHost() {
 
 // changeTagsOfOnlyPublicHost changes the tags of the only host that accepts connections, after each of several quick
 // restarts. The host cannot dial its members, so it does not learn that they know a higher incarnation.
+//
+// Past fault: After a quick restart of the only host without NAT, its members ignored its new tags for minutes.
 func (s *step) changeTagsOfOnlyPublicHost() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[0]
@@ -45,6 +49,8 @@ func (s *step) changeTagsOfOnlyPublicHost() {
 
 // rebootOnlyPublicHost shuts down the only host that accepts connections, and starts it again. Its members list it as
 // left. They must dial it anyway, because it cannot dial them.
+//
+// Past fault: After a reboot of the only host without NAT, its members did not dial it again.
 func (s *step) rebootOnlyPublicHost() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[0]
@@ -63,6 +69,8 @@ func (s *step) rebootOnlyPublicHost() {
 
 // cutOffHostBehindNAT disconnects a host behind NAT until it lists all members as failed. The other member behind NAT
 // misses that report, and neither host can dial the other.
+//
+// Past fault: After an outage, a host behind NAT listed another such host as failed for a minute or longer.
 func (s *step) cutOffHostBehindNAT() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[1]
@@ -74,6 +82,8 @@ func (s *step) cutOffHostBehindNAT() {
 
 // missTagsBehindNAT disconnects a host behind NAT briefly, while another such host changes its tags. Most members are
 // behind NAT, so the push/pull with a random member usually fails.
+//
+// Past fault: After a short outage, a host behind NAT showed old tags of a member for minutes.
 func (s *step) missTagsBehindNAT() {
 	s.foundBehindNAT(6)
 	for _, h := range s.members[2:] {
@@ -106,6 +116,9 @@ func (s *step) missTags(h *host) {
 
 // removeEpochsWithNAT checks that a keeper removes old epochs, although it cannot dial one member. The operator takes
 // the steps of the first rotation. A kill interrupts the second rotation before its last step.
+//
+// Past fault: With a member behind NAT, `keys remove` and a dry run failed, and the old epoch of an interrupted
+// rotation stayed.
 func (s *step) removeEpochsWithNAT() {
 	t := plainTraits(3, 1)
 	t.roundTrip = 100 * time.Millisecond
@@ -130,6 +143,8 @@ func (s *step) removeEpochsWithNAT() {
 }
 
 // askBehindNAT sends a query through a host that the answering members cannot dial.
+//
+// Past fault: A long answer missed a query from a host behind NAT, unless a dial had failed shortly before.
 func (s *step) askBehindNAT() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
@@ -151,6 +166,8 @@ func (s *step) foundBehindNAT(hosts int) {
 
 // repeatOutagesBehindNAT disconnects hosts behind NAT until both ends of each path count UDP as blocked. The keeper
 // changes each kind of shared state meanwhile.
+//
+// Past fault: After a short outage, a host behind NAT stayed cut off for another minute.
 func (s *step) repeatOutagesBehindNAT() {
 	s.foundBehindNAT(5)
 	keeper := s.members[0]
@@ -170,6 +187,8 @@ func (s *step) repeatOutagesBehindNAT() {
 
 // fireLargeEventBehindNAT fires large events through a host behind NAT, just after other hosts have lost power. The
 // keeper must fetch each payload from the origin, and not wait for a dead host.
+//
+// Past fault: A host asked a dead member for a payload, because the origin was behind NAT.
 func (s *step) fireLargeEventBehindNAT() {
 	s.foundCluster(plainTraits(5, 1))
 	origin := s.members[1]
@@ -208,6 +227,8 @@ func (s *step) findOnlyPublicHost() {
 
 // returnBehindNAT restarts a host behind NAT that another such host lists as failed or left. The public host
 // restarts too, so no push/pull shows the new run that it needs a higher incarnation.
+//
+// Past fault: A host behind NAT listed another such host as failed for a minute after that host's restart.
 func (s *step) returnBehindNAT() {
 	s.foundBehindNAT(3)
 	public, h := s.members[0], s.members[2]
@@ -227,6 +248,8 @@ func (s *step) returnBehindNAT() {
 
 // missEpochBehindNAT lets a host behind NAT miss the keeper's packets about a new epoch. The keeper cannot dial the
 // host, so it must send its statement again.
+//
+// Past fault: A rotation took up to 30 s if a host behind NAT missed the first packets.
 func (s *step) missEpochBehindNAT() {
 	s.foundBehindNAT(7)
 	keeper := s.members[0]

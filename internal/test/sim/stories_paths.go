@@ -9,6 +9,8 @@ import (
 
 // blockUDPOfPausedHost blocks the UDP of a throttled host, which freezes for 2 s in every 20 s. The host must still
 // switch to TCP in time.
+//
+// Past fault: A host that was paused again and again never switched to TCP.
 func (s *step) blockUDPOfPausedHost() {
 	s.foundCluster(plainTraits(4, 1))
 	h := s.members[3]

@@ -65,6 +65,8 @@ func (s *step) rotateByAge() {
 }
 
 // rotateAtTwoKeepers lets two keepers create epochs with one number. The loser must rotate again.
+//
+// Past fault: `keys rotate` succeeded with an epoch that had lost to another keeper's epoch.
 func (s *step) rotateAtTwoKeepers() {
 	s.foundCluster(plainTraits(3, 2))
 	time.Sleep(s.healingTime())
@@ -89,6 +91,8 @@ func (s *step) rotateAtTwoKeepers() {
 
 // useEpochThatLoses lets a keeper activate its epoch, while members replace that epoch with another keeper's. Chance
 // decides which epoch wins.
+//
+// Past fault: A keeper waited 20 s for members to use its epoch, which had just lost to another keeper's epoch.
 func (s *step) useEpochThatLoses() {
 	s.foundCluster(plainTraits(3, 2))
 	keeper, rival, h := s.members[0], s.members[1], s.members[2]
@@ -110,6 +114,8 @@ func (s *step) useEpochThatLoses() {
 }
 
 // rotateWithAbsentHosts rotates without a dead host, and then also with a live host that cannot store the epoch.
+//
+// Past fault: `keys rotate` listed hosts as `done` that kept the old key.
 func (s *step) rotateWithAbsentHosts() {
 	s.foundCluster(plainTraits(4, 1))
 	keeper, full, dead := s.members[0], s.members[1], s.members[2]
@@ -125,6 +131,8 @@ func (s *step) rotateWithAbsentHosts() {
 }
 
 // restoreKeeperLate restores the only keeper after two days. It replaces its overdue key before it meets a member.
+//
+// Past fault: A restored keeper and its members kept different keys.
 func (s *step) restoreKeeperLate() {
 	s.foundCluster(plainTraits(3, 1))
 	keeper := s.members[0]

@@ -92,6 +92,8 @@ func (s *step) evictDuringWait() {
 }
 
 // restoreInStep replaces the disk of a host during its step. The rollout must stop, because the result is unknown.
+//
+// Past fault: A rollout went on after a host had lost its disk at the start of its step.
 func (s *step) restoreInStep(delay time.Duration) {
 	s.foundCluster(plainTraits(2, 1))
 	h, r := s.members[1], s.newRelease(byRollingEvent, 1)
@@ -105,6 +107,8 @@ func (s *step) restoreInStep(delay time.Duration) {
 }
 
 // replaceValueOnSlowLinks replaces a value while a command waits for it. That command must report no host as silent.
+//
+// Past fault: If its value was replaced, `set --wait` reported hosts with round trips above 0.5 s as silent.
 func (s *step) replaceValueOnSlowLinks() {
 	t := plainTraits(3, 1)
 	t.roundTrip = 600 * time.Millisecond

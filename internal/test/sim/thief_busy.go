@@ -70,6 +70,9 @@ func (s *step) evictBusyThief(hasFastClocks, isPruned bool) {
 	tryChain()
 }
 
+// Past fault (thief-with-fast-clocks): Clients and guests from a time with fast clocks survived their eviction.
+//
+// Past fault (thief-prunes-a-keeper): An eviction ignored a keeper that the attacker had pruned.
 func busyThiefStory(hasFastClocks, isPruned bool) func(*step) {
 	return func(s *step) {
 		s.foundCluster(plainTraits(3, 2))
