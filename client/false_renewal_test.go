@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/ed25519"
 	"log/slog"
-	"net"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -40,20 +38,12 @@ func (m *renewingMember) RenewClient(_ context.Context, req *secgossipv1.RenewCl
 // callRenewingMember makes one call at a renewingMember.
 func (c *cluster) callRenewingMember(answer func(*enroll.Renewal) enroll.Answer) {
 	c.t.Helper()
-	node, err := c.home("web-2").LoadNode(homedir.Unlock{}, time.Now())
-	c.check(err)
-	defer node.Destroy()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	c.check(err)
 	next := rpc.Handler(&renewingMember{fakeAgent{node: "web-2"}, answer}, slog.New(slog.DiscardHandler))
-	server := rpc.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	at := c.serveAsMember(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(rpcauth.RenewHeader, "now")
 		next.ServeHTTP(w, r)
 	}))
-	defer server.Close()
-	config := node.Trust.ServerTLS(node.Identity.Certificate, []pki.Kind{pki.KindClient}, time.Now)
-	go func() { _ = server.Serve(rpc.NewListener(listener, config)) }()
-	c.expectCall(listener.Addr().String(), "web-2", nil)
+	c.expectCall(at, "web-2", nil)
 }
 
 // readToken returns the token in the client's files.

@@ -58,9 +58,11 @@ func (c *Client) Remove(ctx context.Context, node string, prune bool) (status st
 		req := rpcauth.RemovalRequest{
 			Cluster: c.operator.Trust.Cluster(), Node: node, Sequence: m.GetRecordSequence(), Prune: prune,
 		}
-		if n, err := hex.Decode(req.Key[:], []byte(m.GetPrincipalKey())); err != nil || n != len(req.Key) {
+		key, err := hex.DecodeString(m.GetPrincipalKey())
+		if err != nil || len(key) != len(req.Key) {
 			return "", fmt.Errorf("the agent reported no valid key for %q", node)
 		}
+		copy(req.Key[:], key)
 		removal, err := rpcauth.SignRemoval(c.operator.Key, token, req, now)
 		if err != nil {
 			return "", err
