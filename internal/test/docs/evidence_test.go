@@ -56,7 +56,8 @@ var defences = map[string]string{
 		"FuzzEventHasOneEncoding FuzzTagsHaveOneEncoding TestEveryFlippedBitOfADatagramIsDropped " +
 		"TestDocumentIsEnoughToVerifyTheVectors FuzzRevocationHasOneEncoding FuzzStatementWithRevocationsHasOneEncoding " +
 		"TestMessageThatNamesAnotherKeyIsRefused TestUnmarshalRefusesASecondEncoding",
-	"N13": "TestHandshakeWithTheWrongPeerFails TestNoSessionIsResumed TestTreeKeepsTheRules " +
+	"N13": "TestKeyExchangeIsPostQuantumIfThePeerOffersIt " +
+		"TestHandshakeWithTheWrongPeerFails TestNoSessionIsResumed TestTreeKeepsTheRules " +
 		"TestPlaintextMemberlistPacketIsDropped",
 	"N14": "TestEveryPayloadSizeFillsWholeSteps TestNonzeroPaddingIsRefused",
 	"N15": "TestPacketsGoByStreamWhileUDPIsBlockedOneWay TestPacketsGoByStreamWhileUDPIsBlockedBothWays " +
@@ -149,13 +150,17 @@ var defences = map[string]string{
 	"K17": "TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
 	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
 		"TestRootIsReplacedWhileAHostIsAway TestExpiredSuccessorIsRefused TestRootThatWasReplacedDoesNotComeBack",
-	"K19": "TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
+	"K19": "TestAgentCanNeitherForgeNorWithdrawARevocation " +
+		"TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
 		"TestClientStillTrustsKnownAgentsOfAnEvictedKeeper TestEvictedFirstAgentReceivesNoCall " +
 		"TestOpenClientLeavesAnEvictedAgent TestEvictionAvoidsTheAgentOfTheEvictedNode " +
 		"TestClientLearnsOfAnEvictionFromItsOtherAgent TestFileOfFurtherAgentsIsReadAsEditorsSaveIt",
-	"K20": "TestInvitedByFindsIndirectInvitations TestInviterIsRecorded TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
+	"K20": "TestRepeatedRequestIsRecordedBeforeItsAnswer " +
+		"TestInvitedByFindsIndirectInvitations TestInviterIsRecorded TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
 		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder",
-	"K21": "TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
+	"K21": "TestSecondInvitationDoesNotHideThatANameIsTaken TestKeyOfAnEndedInvitationServesNoOtherInvitation " +
+		"TestRepeatedRequestTakesNoNameFromASuccessor " +
+		"TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
 		"TestNameIsFreeWhenItsNodeIsGoneForGood",
 	"K22": "TestQueuedEventRunsUnlessItsClientWasRevoked TestWaitingEventsOfAnEvictedClientAreDropped " +
 		"TestClientThatIsEvictedDuringItsRequestSetsNoValue TestClientThatIsEvictedDuringItsCallRevokesNothing " +
@@ -172,11 +177,16 @@ var defences = map[string]string{
 	"K26": "TestTrustListEndsAllValues TestPlanOffersNoValueOfAnEvictedClient",
 	"K27": "TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns",
 	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
-	"K29": "TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
+	"K29": "TestFalseRefusalsGetFewSignaturesForAValue " +
+		"TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
 	"K30": "TestNoSignatureOfAStolenRootKeyIsTrusted TestPlanNamesHostsThatTheThiefsListOmits " +
 		"TestNewRootKeyRepeatsNoListOfTheThief TestLaptopThiefEndsWithOneCommand",
-	"K31": "TestRecordsOfAnotherClusterAreRefused TestNamesFromAHostStayOneArgument TestLargeMessagesAreRefused " +
+	"K31": "TestAgentSupportsOnlyTheLinesThatItKnows TestTrustListNeverEndsTheKeyThatSignsIt " +
+		"TestListEndsNoKeyOfAnotherHolder " +
+		"TestRecordsOfAnotherClusterAreRefused TestNamesFromAHostStayOneArgument TestLargeMessagesAreRefused " +
 		"TestHostCannotControlTheTerminal",
+	"K33": "TestSkippedEventOfAnotherClientSuppressesNoRun TestRunOfAnotherClientDoesNotCountForAnEvent " +
+		"TestEventIDOfAnotherClientIsRefused",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
@@ -203,7 +213,8 @@ var defences = map[string]string{
 		"TestOriginSignatureIsBoundToEventOriginAndCluster TestPayloadThatItsClientDidNotSignIsNotDelivered " +
 		"TestAnotherPayloadThanTheAnnouncedIsRefused TestEventNamesALongPayloadByItsDigest " +
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
-	"C05": "TestEventIsNotAcceptedAgainAfterTheClockWasAhead TestGenuineEventRunsOnceForEver TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost " +
+	"C05": "TestMemberCannotReplayAnEventThatItKeptWaiting " +
+		"TestEventIsNotAcceptedAgainAfterTheClockWasAhead TestGenuineEventRunsOnceForEver TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost " +
 		"TestEventIsAcceptedOnceAcrossRestarts TestEventForOneNodeIsDeliveredThereOnly " +
 		"TestRequestOfALostAgentIsResentAndNeverSignedAgain TestForwardedValueIsUnconfirmedAfterASilentKeeper " +
 		"TestClientCannotHandInWhatAnotherSigned TestKillAtAnyStepRunsNothingTwice " +
@@ -214,7 +225,8 @@ var defences = map[string]string{
 		"TestMissedLargePayloadIsFetchedOnceFromAnyMember TestEventIsDeliveredOnlyWhereItsFiltersMatch " +
 		"TestEventTargetsOnlyNodesThatMatchItsFilters TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
-	"C06": "TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
+	"C06": "TestMemberCannotHoldBackALargeEventOfAnotherOrigin " +
+		"TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestUnavailablePayloadIsLoggedWhenItsEventExpires " +
 		"TestSyncExchangesMissingEvents TestJoinDeliversMissedEventsWithoutUDP " +
 		"TestStreamsAloneRepairALongAbsence TestWithStreamGetsAllTimeLeftAfterTheDial " +
@@ -232,7 +244,8 @@ var defences = map[string]string{
 		"TestInvalidRevocationOrdersAreRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
-	"C10": "TestFalseViewsCauseFewSyncs TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
+	"C10": "TestEventWithoutItsPayloadWaitsOnceForEachOrigin TestOneClientLeavesRoomInTheJournal " +
+		"TestFalseViewsCauseFewSyncs TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsForwardedUnderOneOriginSignatureOnly TestAnswersToSummariesAreRateLimited TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestInvalidSummaryIsRefused " +
@@ -286,6 +299,10 @@ var defences = map[string]string{
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion TestOlderRecordIsRefused",
 	"C24": "TestValueNeedsTheSignatureOfAValidKeeper TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack " +
 		"TestOnlyAClientWithTheGrantSetsAValue",
+	"C25": "TestMemberCannotReplaceTheTokenOfItsClientWithAForgery TestRenewalMustContinueThePresentIdentity " +
+		"TestAgentCannotEraseThePinsOfOtherAgents TestAcceptedAddressKeepsTheFileOfAgentsReadable " +
+		"TestAgentCannotAnswerAQueryForAnotherNode",
+	"C26": "TestOrdinaryMemberWithTheNameOfAnIssuerSuppliesNoEnrollments TestOrdinaryMemberContestsNoEpoch",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths " +
 		"TestOnlyRootAndTheAgentsUserCanLeaveThroughTheSocket",
@@ -341,7 +358,9 @@ var defences = map[string]string{
 		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestFailedDirectorySyncIsReported " +
 		"TestFailedFolderSyncIsAnError TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventMayBeFiredAgainAfterALogError",
-	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
+	"L12": "TestNetworkProcessCannotOverwriteTheTokenOfTheHome TestBuiltinQueryRunsNoHandler " +
+		"TestRunnerRefusesValuesThatNoKeeperHasSigned " +
+		"TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
 		"TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce " +
 		"TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce " +
 		"TestRunnerForgetsNoEventThatIsStillValid TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart " +
