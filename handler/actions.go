@@ -3,20 +3,13 @@ package handler
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
@@ -240,76 +233,4 @@ func (a *actionRequests) endRequests(result *Result) {
 	}
 	result.Notes = append(result.Notes, a.notes...)
 	result.failedAction, result.actionRuns = a.firstFailure, a.actionRuns
-}
-
-// checkActions checks the programs of a handler's actions. These programs run with the agent's privileges, so
-// no handler may have write access to them.
-func (c Config) checkActions(s Spec) error {
-	var problems []error
-	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		if err := checkActionPrograms(s.Settings.Actions[name]); err != nil {
-			problems = append(problems, fmt.Errorf("action %q: %w", name, err))
-		}
-	}
-	return errors.Join(append(problems, c.checkActionsNotWritable(s))...)
-}
-
-// checkActionsNotWritable returns an error if the program of an action lies in a writable path of any handler.
-func (c Config) checkActionsNotWritable(s Spec) error {
-	var problems []error
-	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		for _, program := range findAbsoluteExecutables(s.Settings.Actions[name]) {
-			for _, other := range c.Specs {
-				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool {
-					return sandbox.IsPathWithin(program, sandbox.Resolve(path))
-				})
-				if i >= 0 {
-					problems = append(problems,
-						fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
-							name, program, other.Settings.Writable[i]))
-				}
-			}
-		}
-	}
-	return joinDistinct(problems...)
-}
-
-// checkActionPrograms applies the checks for a handler's program to each program that a command line names by path.
-// The operator must protect all other programs that the line runs.
-func checkActionPrograms(line string) error {
-	programs, err := parseCommandPrograms(line)
-	if err != nil {
-		return err
-	}
-	for _, p := range programs {
-		if p.isFirst && !filepath.IsAbs(p.path) {
-			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), "write an absolute path")
-		}
-		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	for _, program := range findAbsoluteExecutables(line) {
-		if err := sandbox.Check(program, os.Geteuid()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// findAbsoluteExecutables returns the executable files that a command line names by absolute path, with symlinks
-// resolved.
-func findAbsoluteExecutables(line string) (programs []string) {
-	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
-	known, _ := parseCommandPrograms(line) // checkActionPrograms reports the error
-	for _, p := range known {
-		words = append(words, p.path)
-	}
-	for _, word := range words {
-		path, err := filepath.EvalSymlinks(word)
-		if filepath.IsAbs(word) && err == nil && isFile(path, true) && !slices.Contains(programs, path) {
-			programs = append(programs, path)
-		}
-	}
-	return programs
 }

@@ -26,6 +26,8 @@ type program struct {
 	// isDirect is true if the shell executes the file itself. Otherwise the file is an argument of an
 	// interpreter or a wrapper, such as python3.
 	isDirect bool
+	// mayBeData is true for a file that an interpreter reads and that is not executable, such as the input of awk.
+	mayBeData bool
 }
 
 // commandLineParser finds the programs of a command line without executing anything. It understands quotes,
@@ -113,7 +115,7 @@ func (p *commandLineParser) addCommand(call *syntax.CallExpr, first bool) {
 		words = append(words, found...)
 	}
 	if len(words) > 1 && words[0] == "cd" {
-		p.folder = p.absolutePath(words[1])
+		p.folder = filepath.Clean(p.absolutePath(words[1])) // cd removes ".." before it follows links
 		return
 	}
 	p.addPrograms(words, first, true)
@@ -143,6 +145,9 @@ var (
 	shells       = strings.Fields("sh ash bash dash ksh zsh su runuser")
 )
 
+// plainWrappers are the wrappers whose own arguments contain no path, so that the first path is the program.
+var plainWrappers = strings.Fields("exec nohup nice ionice chrt timeout setsid stdbuf")
+
 // addPrograms records the program of a command. For a wrapper or an interpreter, it also records the program
 // in the arguments.
 func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
@@ -168,7 +173,11 @@ func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
 			p.addPrograms(words[i+1:], false, name == "exec" || name == "command" || name == "env")
 			return
 		case reads && isFile(p.absolutePath(word), false):
-			p.programs = append(p.programs, program{path: p.absolutePath(word)})
+			file := p.absolutePath(word)
+			p.programs = append(p.programs, program{path: file, mayBeData: !isFile(file, true)})
+			return
+		case slices.Contains(plainWrappers, name) && strings.ContainsRune(word, '/'):
+			p.addProgramPath(word, false, false) // the program may exist when the line runs
 			return
 		}
 	}
@@ -189,16 +198,19 @@ func (p *commandLineParser) addProgramPath(word string, first, direct bool) {
 	if !first || filepath.IsAbs(word) {
 		word = p.absolutePath(word)
 	}
-	p.programs = append(p.programs, program{word, first, direct})
+	p.programs = append(p.programs, program{path: word, isFirst: first, isDirect: direct})
 }
 
 // absolutePath resolves word against the directory of the last cd. The result is relative if that directory
-// is only known at run time.
+// is only known at run time. A path with ".." stays as written, because the part before ".." may be a symlink.
 func (p *commandLineParser) absolutePath(word string) string {
-	if filepath.IsAbs(word) {
-		return filepath.Clean(word)
+	if !filepath.IsAbs(word) && p.folder != "" {
+		word = p.folder + "/" + word
 	}
-	return filepath.Join(p.folder, word)
+	if strings.Contains(word, "/../") {
+		return word
+	}
+	return filepath.Clean(word)
 }
 
 // expandWord expands a word as the shell would. It returns false if the result is only known at run time.

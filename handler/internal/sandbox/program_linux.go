@@ -36,9 +36,12 @@ type program struct {
 // exist, be executable, and be an ELF file or a script. If other users can write to the program or to a
 // directory above it, the error is an *UnsafeError. The same checks apply to the interpreter of a script.
 func Check(path string, agentUID int) error {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return err
+	if !filepath.IsAbs(path) { // Abs also removes "link/..", which the kernel follows
+		absolute, err := filepath.Abs(path)
+		if err != nil {
+			return err
+		}
+		path = absolute
 	}
 	p, err := openProgram(path, agentUID)
 	if err != nil {

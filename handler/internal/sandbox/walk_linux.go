@@ -20,9 +20,6 @@ type pathHandle struct {
 	stat unix.Stat_t
 }
 
-// maxLinks is the maximum number of symlinks in a path, as in the kernel (MAXSYMLINKS).
-const maxLinks = 40
-
 // openTrustedPath opens path one component at a time. Each component must belong to root or the agent, and
 // must not be writable by other users. It resolves symlinks itself, so that it also checks their owners.
 //

@@ -1,0 +1,59 @@
+package handler
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/fixture"
+)
+
+// Threat L14: the shell follows the path in the command line, so a handler must control no part of that path.
+func TestActionThroughALinkOfAHandlerIsRefused(t *testing.T) {
+	release, app, fixed := folder(t), writableFolder(t), folder(t)
+	write(t, filepath.Join(release, "migrate"), "#!/bin/sh\n", 0o755)
+	write(t, filepath.Join(app, "data"), "", 0o644)
+	mkdir(t, filepath.Join(app, "sub"), 0o755)
+	fixture.Symlink(t, release, filepath.Join(app, "current"))
+	fixture.Symlink(t, release, filepath.Join(fixed, "current"))
+	fixture.Symlink(t, filepath.Join(app, "current"), filepath.Join(fixed, "chain"))
+	paths := strings.NewReplacer("APP", app, "FIXED", fixed, "UP", strings.Repeat("/..", 20)+release)
+	for line, isSafe := range map[string]bool{
+		"APP/current/migrate":                 false,
+		"true && APP/current/migrate":         false,
+		"timeout 5 APP/current/migrate":       false,
+		"sh APP/current/migrate":              false,
+		"cd APP/current && ./migrate":         false,
+		"true; APP/missing":                   false,
+		"timeout 5 APP/missing":               false,
+		"FIXED/chain/migrate":                 false,
+		"APP/sub/UP/migrate":                  false,
+		"FIXED/current/migrate":               true,
+		"FIXED/UP/migrate":                    true,
+		"true; FIXED/missing":                 true,
+		"cd APP && FIXED/current/migrate":     true,
+		"timeout 5 cp APP/current/migrate /x": true,
+		"flock APP/lock true; find APP/old":   true,
+		"awk 1 APP/data; cat APP/missing":     true,
+	} {
+		spec := Spec{Settings: Settings{
+			Actions: map[string]string{"start": paths.Replace(line)}, Writable: []string{app},
+		}}
+		config := Config{Specs: []Spec{spec}}
+		results := []error{config.checkActionsNotWritable(spec)}
+		if os.Geteuid() == 0 { // otherwise the handler has the agent's user
+			results = append(results, checkActionPrograms(paths.Replace(line)))
+		}
+		for _, err := range results {
+			switch {
+			case isSafe && err != nil:
+				t.Errorf("%s: got %v, want no error", line, err)
+			case !isSafe && (err == nil || !strings.HasSuffix(err.Error(), moveProgramHint)):
+				t.Errorf("%s: got %v, want the advice to move the program", line, err)
+			case !isSafe && strings.Contains(err.Error(), "chown"):
+				t.Errorf("%s: got %v, want no chown", line, err)
+			}
+		}
+	}
+}
