@@ -30,7 +30,12 @@ func restrictFiles(spec *spec, private []string) error {
 	}
 	var dirs, files []string
 	for _, root := range spec.Roots {
-		moreDirs, moreFiles := listReadableInRoot(root, private)
+		found, ok := openReadable(root, private)
+		if !ok {
+			continue
+		}
+		opened = append(opened, found.fd)
+		moreDirs, moreFiles := listReadableInRoot(found, private)
 		dirs, files = append(dirs, moreDirs...), append(files, moreFiles...)
 	}
 	return spec.policy().RestrictFiles(append(rules,
@@ -72,16 +77,32 @@ func directoryRule(path string, abi int) landlock.Rule {
 	return rule
 }
 
-// listReadableInRoot is like listReadable, but root may also be a file or missing.
-func listReadableInRoot(root string, private []string) (dirs, files []string) {
-	info, err := os.Stat(root)
-	switch {
-	case err != nil:
-		return nil, nil
-	case !info.IsDir():
-		return nil, []string{root}
+// openReadable opens a readable path and follows its symlinks. ok is false if the target is missing or private.
+// Threat L07: a handler may have changed a link since checkReadable.
+func openReadable(path string, private []string) (found pathHandle, ok bool) {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return pathHandle{}, false
 	}
-	return listReadable(root, private)
+	found.fd = fd
+	found.path, err = os.Readlink(fdPath(found.fd))
+	isPrivate := slices.ContainsFunc(private, func(dir string) bool { return IsPathWithin(found.path, dir) })
+	if err != nil || isPrivate || unix.Fstat(found.fd, &found.stat) != nil {
+		unix.Close(found.fd)
+		return pathHandle{}, false
+	}
+	return found, true
+}
+
+// listReadableInRoot is like listReadable, but root may also be a file.
+func listReadableInRoot(root pathHandle, private []string) (dirs, files []string) {
+	switch {
+	case root.stat.Mode&unix.S_IFMT != unix.S_IFDIR:
+		return nil, []string{fdPath(root.fd)}
+	case !isAboveAnyPath(root.path, private):
+		return []string{fdPath(root.fd)}, nil
+	}
+	return listReadable(root.path, private)
 }
 
 // listReadable returns directories and files that together cover dir without the private paths. Landlock has

@@ -25,6 +25,8 @@ func TestMain(m *testing.M) {
 		runAttack()
 	case socketsProgram:
 		runSocketsProgram()
+	case listenerProgram:
+		runListenerProgram()
 	}
 	switch os.Args[0] {
 	case containerName:

@@ -36,7 +36,7 @@ func newMountTree(spec *spec) (*mountTree, error) {
 	if err := unix.Mount("tree", t.base, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		return nil, fmt.Errorf("mounting: %w", err)
 	}
-	if err := errors.Join(os.Mkdir(t.Path("/"), 0o700), t.showPaths(spec.Roots)); err != nil {
+	if err := errors.Join(os.Mkdir(t.Path("/"), 0o700), t.showPaths(spec.Roots, spec.PrivatePaths)); err != nil {
 		return nil, err
 	}
 	for _, path := range append([]string{"/dev"}, spec.PrivatePaths...) {
@@ -61,29 +61,53 @@ func newMountTree(spec *spec) (*mountTree, error) {
 	return t, t.lockTree(spec.policy())
 }
 
-// showPaths bind-mounts the existing paths of roots into the tree.
-func (t *mountTree) showPaths(roots []string) error {
+// showPaths bind-mounts the existing paths of roots into the tree. It omits a path whose target is private.
+func (t *mountTree) showPaths(roots, private []string) error {
 	if slices.Contains(roots, "/") {
 		return t.BindPath("/", "/")
 	}
 	if err := t.BindPath(t.Path("/"), "/"); err != nil { // pivot_root(2) needs a mount point
 		return err
 	}
+	private = append(slices.Clip(private), t.base)             // the tree has no covers yet
 	for _, path := range slices.Sorted(slices.Values(roots)) { // folders come before their contents
-		physical, err := filepath.EvalSymlinks(path)
-		if err != nil {
+		found, ok := openReadable(path, private)
+		if !ok {
 			continue
 		}
-		for _, name := range []string{physical, path} {
-			if _, err := os.Lstat(t.Path(name)); err == nil {
-				continue // already mounted with its parent folder
-			}
-			if err := t.BindPath(physical, name); err != nil {
-				return err
-			}
+		err := t.showPath(found, path, private)
+		unix.Close(found.fd)
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// showPath makes found visible at its own path and at name, which may lead there through symlinks.
+func (t *mountTree) showPath(found pathHandle, name string, private []string) error {
+	if !t.hasPath(found.path) {
+		if err := t.BindPath(fdPath(found.fd), found.path); err != nil {
+			return err
+		}
+	}
+	if t.hasPath(name) {
+		return nil
+	}
+	if !isAboveAnyPath(found.path, private) {
+		return t.BindPath(fdPath(found.fd), name)
+	}
+	// Use a link, because the private paths in a second mount would get no covers.
+	if err := os.MkdirAll(filepath.Dir(t.Path(name)), 0o755); err != nil {
+		return err
+	}
+	return os.Symlink(found.path, t.Path(name))
+}
+
+// hasPath reports whether path is in the tree, usually because its parent folder is mounted.
+func (t *mountTree) hasPath(path string) bool {
+	_, err := os.Lstat(t.Path(path))
+	return err == nil
 }
 
 // cover hides a path under an empty file or folder. It skips a path that this user cannot reach.

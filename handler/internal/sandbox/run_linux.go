@@ -114,6 +114,11 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	var sendErr error
 	if confined := status == confinedMark; confined {
 		status = ""
+		if s.selfTest == nil {
+			if err := s.dir.revealScript(); err != nil {
+				return notRunResult(err)
+			}
+		}
 		if s.run.Begin != nil {
 			if err := s.run.Begin(); err != nil {
 				return Result{ExitCode: -1, Err: err}

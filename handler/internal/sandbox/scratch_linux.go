@@ -18,6 +18,7 @@ import (
 //	secgossip-run-123/program  owned by the agent; the program may read it
 type scratch struct {
 	top, work, program string
+	script             string // the copy in program, or empty
 	account            account
 	lock               *os.File // flock on the top directory, which protects it from sweep
 }
@@ -108,7 +109,18 @@ func (s *scratch) copyScript(from *os.File, to string) error {
 			return err
 		}
 	}
-	return copied.Chmod(0o550)
+	s.script = to
+	return nil
+}
+
+// revealScript lets the program's user read the copy of a script.
+//
+// Threat L02: the shim must have checked that this user may read the original. Other handlers may have the same user.
+func (s *scratch) revealScript() error {
+	if s.script == "" {
+		return nil
+	}
+	return os.Chmod(s.script, 0o550)
 }
 
 // linkSiblings links the other files of a script's directory next to its copy, so that the script finds them

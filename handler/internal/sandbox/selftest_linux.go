@@ -135,12 +135,25 @@ func emptyInput(_, _ string) (env []string, stdin []byte, err error) { return ni
 // write there.
 func (s *scratch) makeOutsideFolder() (string, error) {
 	path := filepath.Join(s.top, "outside")
-	err := os.Mkdir(path, 0o700)
-	if err == nil {
-		err = os.WriteFile(filepath.Join(path, "file"), []byte("x"), 0o600)
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return "", err
 	}
-	// Use Chmod, because the agent's umask restricted the modes above.
-	return path, errors.Join(err, os.Chmod(path, 0o777), os.Chmod(filepath.Join(path, "file"), 0o666))
+	return path, fillAndShareFolder(path)
+}
+
+// fillAndShareFolder creates a file in a private folder, and lets every user write to both.
+//
+// Threat L07: the folder's mode changes last. From then on, any user can replace the file with a link.
+func fillAndShareFolder(path string) error {
+	file := filepath.Join(path, "file")
+	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
+		return err
+	}
+	// Use Chmod, because the agent's umask restricts the mode of a new file.
+	if err := os.Chmod(file, 0o666); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o777)
 }
 
 // groupsInNamespace returns the supplementary groups as they appear in a user namespace that maps only gid.
