@@ -96,8 +96,8 @@ func (h *handshake) answer(c *connection, seq uint64) {
 
 type auth struct{ AuthKey string }
 
-// answer checks the auth key. If the key is wrong, it delays the reply by at least a second and closes the connection.
-// With maxUnauthenticated connections, a local attacker can make about 32 guesses per second.
+// answer checks the auth key. If the key is wrong, it drains the input, replies and closes the connection.
+// A caller that closes its sending side gets that reply at once, so only a random key withstands guessing.
 func (a *auth) answer(c *connection, seq uint64) {
 	if !c.isAuthKey(a.AuthKey) {
 		c.drainInput()
