@@ -23,7 +23,7 @@ func (e *env) updateListFile(path, text, then string) error {
 	if err != nil {
 		return err
 	}
-	before, err := os.ReadFile(path)
+	before, err := disk.ReadUntrusted(path) // the owner of the folder may have put a link there since the check
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !isNew {
 		return err
@@ -91,13 +91,13 @@ func followOwnLinks(path string) (string, error) {
 		if err != nil || info.Mode()&fs.ModeSymlink == 0 {
 			return path, nil
 		}
+		target, info, err := sharedfile.ReadLink(path)
+		if err != nil {
+			return "", err
+		}
 		if user, _, ok := disk.Owner(info); ok && user != 0 && user != os.Geteuid() {
 			return "", problem.New(fmt.Errorf("%s is a symbolic link that belongs to user %d", path, user),
 				"pass the target of the link to --write")
-		}
-		target, err := os.Readlink(path)
-		if err != nil {
-			return "", err
 		}
 		folder, err := filepath.EvalSymlinks(filepath.Dir(path))
 		if err != nil {
