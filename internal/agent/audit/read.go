@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // checkpointSignatureLabel is the domain separation label of checkpoint signatures.
@@ -50,7 +51,7 @@ func Read(dir string, key ed25519.PublicKey, cluster [32]byte, each func(Record,
 func readLogFile(
 	path string, head Head, first bool, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error,
 ) (Head, error) {
-	content, err := os.ReadFile(path)
+	content, err := disk.ReadUntrusted(path) // root reads the files of the network process
 	if err != nil {
 		return head, err
 	}

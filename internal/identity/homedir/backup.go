@@ -147,7 +147,7 @@ func (h Home) backUpNode(a *archive, order BackupOptions) error {
 	ring.Keyring().Destroy()
 	a.addFile(from.statePath(fileKeyring), fileKeyring)
 	for _, name := range secgossip.BackedUp() {
-		a.addFile(filepath.Join(dir.State(), name), path.Join(dirState, name))
+		a.addFileWith(disk.ReadUntrusted, filepath.Join(dir.State(), name), path.Join(dirState, name))
 	}
 	if issued := filepath.Join(dir.Runner(), dirIssued); homeFileExists(issued) {
 		pathOf := func(name string) string { return filepath.Join(dir.Runner(), strings.TrimPrefix(name, dirRunner)) }
@@ -186,7 +186,10 @@ func (a *archive) writeHeader(header *tar.Header) {
 }
 
 // addFile adds the file at path under the given name. It ignores a missing file.
-func (a *archive) addFile(path, name string) {
+func (a *archive) addFile(path, name string) { a.addFileWith(os.ReadFile, path, name) }
+
+// addFileWith is like addFile, but gets the content from read.
+func (a *archive) addFileWith(read func(path string) ([]byte, error), path, name string) {
 	if a.err != nil {
 		return
 	}
@@ -204,7 +207,7 @@ func (a *archive) addFile(path, name string) {
 	}
 	var content []byte
 	if err == nil {
-		content, err = os.ReadFile(path)
+		content, err = read(path)
 	}
 	if err != nil {
 		a.err = err
