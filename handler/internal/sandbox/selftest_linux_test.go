@@ -118,6 +118,20 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	}
 }
 
+func TestMissingLayerStopsAHandlerUnlessItsSandboxIsReduced(t *testing.T) {
+	fixture.SkipIfShort(t)
+	c := newConfinement(t, Config{})
+	c.landlock = 0
+	c.isolation = noIsolation
+	if _, err := c.SelfTest(); err == nil || !strings.Contains(err.Error(), "does not hold: "+layerFiles) {
+		t.Errorf("got %v, want that the layer %s does not hold", err, layerFiles)
+	}
+	c.isReduced = true
+	if _, err := c.SelfTest(); err != nil {
+		t.Errorf("reduced: got %v, want no error", err)
+	}
+}
+
 func shareAll(r *shim) { r.spec.Namespaces, r.spec.Parent = nil, os.Getpid() }
 
 // A trial that fails even without a layer would prove nothing.
