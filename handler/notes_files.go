@@ -25,7 +25,7 @@ var knownRefusals = []struct {
 	},
 	{
 		pattern.New(`detected dubious ownership|unsafe repository`),
-		"refused: a repository of another user; to use it, give it to the handler's user with `chown -R`, or set user to its owner",
+		"refused: a repository of another user; to use it, set user to its owner. Only if root owns it, give it to the handler's user with `chown -R`",
 	},
 	{
 		pattern.New(`(?s)_multiprocessing\.SemLock\(.{0,200}\[Errno (?:13|30)\]|lack of access to /dev/shm`),
@@ -50,19 +50,14 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 			return []string{known.note}
 		}
 	}
-	for _, path := range refusedPaths(r.Stderr) {
-		if socketPathPattern().MatchString(path) {
-			notes = append(notes,
-				fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
-					"and groups: yes (handler-user, handler-groups)", path))
-			continue
+	for _, file := range findRefusedFiles(r.Stderr) {
+		if note := file.formatNote(); !slices.Contains(notes, note) {
+			notes = append(notes, note)
 		}
-		notes = append(notes,
-			fmt.Sprintf("refused: %q; to write there, add it to writable, or start the agent with %s; "+
-				"to read or run it, give the handler's user permission in its mode",
-				path, "--handler-writable="+shell.Quote(path)))
 	}
-	if hasRefusalWithoutPath(r) {
+	if line := findRefusalWithoutPath(r); isReadError(line) {
+		notes = append(notes, "refused: a file whose full path the program did not print; "+readHint)
+	} else if line != nil {
 		notes = append(notes, "refused: a file whose full path the program did not print; to write there, add its folder to writable (handler-writable)")
 	}
 	if len(notes) == 0 {
@@ -74,6 +69,26 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 				"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
 	}
 	return notes
+}
+
+// readHint is the fix for a file that a run could not read or execute.
+const readHint = "to read or run it, give the handler's user permission in its mode"
+
+// formatNote returns the note with the fix for a refused file.
+func (f refusedFile) formatNote() string {
+	switch {
+	case socketPathPattern().MatchString(f.path):
+		return fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
+			"and groups: yes (handler-user, handler-groups)", f.path)
+	case f.isRead:
+		return fmt.Sprintf("refused: %q; %s. If the handler has the setting readable, add the path there",
+			f.path, readHint)
+	case f.isRemoval:
+		return fmt.Sprintf("refused: a removal in %q; to allow it, add that folder to writable (handler-writable)",
+			f.chooseWritablePath())
+	}
+	return fmt.Sprintf("refused: %q; to write there, add it to writable, or start the agent with %s; %s",
+		f.path, "--handler-writable="+shell.Quote(f.path), readHint)
 }
 
 // replacementNotes returns a note for each writable file that a run could not replace. Programs such as `sed -i` write
@@ -104,6 +119,12 @@ var (
 	// scriptLocationPattern matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
 	scriptLocationPattern = pattern.New(
 		`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
+	// readErrorPattern matches the words for a refused read, and the error of dash for a refused program.
+	readErrorPattern = pattern.New(`for reading|can(?:not|'t) read|cannot open (?:directory|/)|^\S+: \d+: /\S+: `)
+	// readerPattern matches the errors of programs that write no files.
+	readerPattern = pattern.New(`^(?:\S*/)?(?:cat|[ef]?grep|head|tail|ls|wc|d[uf]|stat|cut|cmp|diff|jq|(?:md5|sha\d+)sum): `)
+	// removalErrorPattern matches the errors of rm, rmdir, unlink and find for a refused removal.
+	removalErrorPattern = pattern.New(`(?:cannot|can't|failed to) (?:remove|delete|unlink) `)
 	// bashSocketPathPattern matches the pseudo paths with which bash opens network connections.
 	bashSocketPathPattern = pattern.New(`^/dev/(?:tcp|udp)/`)
 	// socketPathPattern matches the usual names of Unix sockets.
@@ -116,35 +137,57 @@ var (
 // maxRefusedPaths is the maximum number of refused paths in the notes of one run.
 const maxRefusedPaths = 5
 
-// refusedPaths returns the paths in the permission errors on stderr. It takes the last path of each line,
-// because programs print their own name first. It skips the location of the script.
+// refusedFile is a path in a permission error. Many errors do not show the operation, and then both flags are false.
+type refusedFile struct {
+	path              string
+	isRead, isRemoval bool
+}
+
+// isReadError reports whether a permission error is about reading or executing a file.
+func isReadError(line []byte) bool {
+	return readErrorPattern().Match(line) || readerPattern().Match(scriptLocationPattern().ReplaceAll(line, nil))
+}
+
+// refusedPaths returns the paths of findRefusedFiles that the run may have tried to change.
 func refusedPaths(stderr Output) (paths []string) {
+	for _, file := range findRefusedFiles(stderr) {
+		if !file.isRead {
+			paths = append(paths, file.path)
+		}
+	}
+	return paths
+}
+
+// findRefusedFiles returns the paths in the permission errors on stderr. It takes the last path of each line,
+// because programs print their own name first. It skips the location of the script.
+func findRefusedFiles(stderr Output) (files []refusedFile) {
 	for _, line := range permissionErrorPattern().FindAll(stderr.Bytes(), -1) {
 		named := absolutePathPattern().FindAllSubmatch(scriptLocationPattern().ReplaceAll(line, nil), -1)
 		if len(named) == 0 {
 			continue
 		}
 		path := string(named[len(named)-1][1])
-		if slices.Contains(paths, path) || bashSocketPathPattern().MatchString(path) {
+		file := refusedFile{path: path, isRead: isReadError(line), isRemoval: removalErrorPattern().Match(line)}
+		if slices.Contains(files, file) || bashSocketPathPattern().MatchString(path) {
 			continue
 		}
-		if paths = append(paths, path); len(paths) == maxRefusedPaths {
+		if files = append(files, file); len(files) == maxRefusedPaths {
 			break
 		}
 	}
-	return paths
+	return files
 }
 
-// hasRefusalWithoutPath reports whether a run printed a permission error that contains no absolute path except the
+// findRefusalWithoutPath returns nil, or the first permission error that contains no absolute path except the
 // script's own location. If the run succeeded, only errors with such a location count, because a program such as
 // find may print expected errors.
-func hasRefusalWithoutPath(r sandbox.Result) bool {
+func findRefusalWithoutPath(r sandbox.Result) []byte {
 	for _, line := range permissionErrorPattern().FindAll(r.Stderr.Bytes(), -1) {
 		rest := scriptLocationPattern().ReplaceAll(line, nil)
 		if !absolutePathPattern().Match(rest) &&
 			(len(rest) < len(line) || !r.HasSucceeded() && fileErrorPattern().Match(line)) {
-			return true
+			return line
 		}
 	}
-	return false
+	return nil
 }

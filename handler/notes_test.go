@@ -12,7 +12,7 @@ func TestFirstNoteNamesTheSettingThatAProgramNeeds(t *testing.T) {
 		"postdrop: warning: mail_queue_enter: create file maildrop/123.4: Permission denied": "actions",
 		"mail: /tmp/mail.RsXXXXaBcDeF: Permission denied":                                    "actions",
 		"dial unix /var/run/docker.sock: connect: permission denied":                         "groups: yes",
-		"fatal: detected dubious ownership in repository at '/srv/site'":                     "chown -R",
+		"fatal: detected dubious ownership in repository at '/srv/site'":                     "set user to its owner",
 		"fatal: could not read Username for 'https://example.org': No such device":           "home: yes",
 		"error: current-context is not set":                                                  "home: yes",
 		"tar: src: Cannot mkdir: Permission denied":                                          "writable",
@@ -71,9 +71,9 @@ func TestMissingCommandGetsANoteWithThePath(t *testing.T) {
 // A reload refuses an entry with a missing writable path.
 func TestSuggestedWritablePathGetsANoteIfItIsMissing(t *testing.T) {
 	folder := t.TempDir()
-	for path, want := range map[string]bool{folder: false, folder + "/new.log": true} {
+	for path, want := range map[string]bool{folder: false, "/secgossip-missing.log": true} {
 		stderr := "touch: cannot touch '" + path + "': Permission denied\n"
-		notes := entryNotes(Spec{Name: "job", LacksEntry: true}, sandbox.Result{Stderr: Output{Head: []byte(stderr)}})
+		notes := entryNotes(Spec{Name: "job", LacksEntry: true}, Event{}, sandbox.Result{Stderr: Output{Head: []byte(stderr)}}, nil)
 		if got := strings.Join(notes, "\n"); !strings.Contains(got, path) || strings.Contains(got, "must exist") != want {
 			t.Errorf("got the notes %q, want the path %s, and a note to create it: %t", got, path, want)
 		}

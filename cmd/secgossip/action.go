@@ -44,8 +44,8 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
 		return problem.New(fmt.Errorf("%w: this handler may not request any action", session.ErrForbidden),
-			"list the action under `actions` in the handler's settings, and define its command under the top-level "+
-				"`actions`")
+			"list the action under `actions` in the handler's entry, and define its command. For a program of the "+
+				"folder handlers without an entry, write this to a new file in config.d: {}", formatActionEntry(name))
 	case errors.Is(err, action.ErrNone):
 		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", session.ErrUsage)
 	case errors.Is(err, context.DeadlineExceeded):
@@ -53,8 +53,10 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case outcome.Forbidden:
-		reason, fix := problem.Split(action.ErrForbidden)
-		return problem.New(fmt.Errorf("%w: action %q: %s", session.ErrForbidden, name, reason), "{}", fix.Fix)
+		reason, _ := problem.Split(action.ErrForbidden)
+		return problem.New(fmt.Errorf("%w: action %q: %s", session.ErrForbidden, name, reason),
+			"add it to `actions` in the handler's existing entry, and define its command, as in {}",
+			formatActionEntry(name))
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}
@@ -66,6 +68,23 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		return &actionError{name, outcome.ExitCode} // the note of the run names the log
 	}
 	return err
+}
+
+// formatActionEntry returns the settings that let the current run request an action, if its program is in the folder
+// handlers. Such a program has the name of its event.
+func formatActionEntry(name string) string {
+	program := os.Getenv("SERF_EVENT")
+	switch program {
+	case "user":
+		program = os.Getenv("SERF_USER_EVENT")
+	case "query":
+		program = "query-" + os.Getenv("SERF_QUERY_NAME")
+	}
+	// A client chooses the name of an event, and must not add settings to this text. `input: json` omits the name.
+	if action.CheckName(program) != nil || program == "query-" {
+		program = "PROGRAM"
+	}
+	return fmt.Sprintf("{actions: {%s: 'COMMAND'}, handlers: [{name: %s, actions: [%[1]s]}]}", name, program)
 }
 
 // actionError is returned if the command of an action fails. The process exits with the code of that command.

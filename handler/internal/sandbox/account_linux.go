@@ -17,12 +17,8 @@ type account struct {
 	isOtherUser bool  // the user differs from the agent's user
 }
 
-// defaultUser normally owns no files. An image with only the agent has no /etc/passwd, so the user then gets
-// nobodyUID, the uid that most distributions use.
-const (
-	defaultUser = "nobody"
-	nobodyUID   = 65534
-)
+// nobodyUID is the uid of defaultUser in most distributions. It applies in an image without /etc/passwd.
+const nobodyUID = 65534
 
 // chooseAccount selects the user for the programs of an agent with these ids.
 //

@@ -114,6 +114,9 @@ func confineSelf(spec *spec) (listener int, err error) {
 		// Check the path first, because an error in isolate would be taken for missing namespace support.
 		found, err := openWritable(path)
 		if err != nil {
+			if fix, ok := spec.suggestOwner(path); ok && errors.Is(err, unix.EACCES) {
+				err = problem.WithFix(err, "{}", fix)
+			}
 			return -1, fmt.Errorf("writable path: %w", err)
 		}
 		unix.Close(found.fd)
@@ -208,7 +211,11 @@ func checkAccess(spec *spec, program, script int) error {
 				"add {} under [Service] with {}, and restart the agent; without systemd, mount the path writable",
 				shell.Quote("ReadWritePaths="+path), problem.Here("systemctl edit secgossip"))
 		case err != nil:
-			return problem.WithFix(fmt.Errorf("uid %d may not write to %q: %w", spec.UID, path, err),
+			err = fmt.Errorf("uid %d may not write to %q: %w", spec.UID, path, err)
+			if fix, ok := spec.suggestOwner(path); ok {
+				return problem.WithFix(err, "{}", fix)
+			}
+			return problem.WithFix(err,
 				"name only the file or folder that belongs to the handler. If this is that path, run {}",
 				problem.Here("chown -R {1} {2}", spec.UID, path))
 		}

@@ -39,6 +39,7 @@ type spec struct {
 	ReadablePaths []string // readable even inside a private path
 	WritablePaths []string
 	PrivatePaths  []string
+	ForeignPaths  []foreignPath // only in a self-test, for its hints
 
 	UID, GID      int
 	Groups        []int

@@ -1,0 +1,144 @@
+package handler
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/host/disk"
+)
+
+// entryNotes returns the notes on the settings that allow the refused work of a run. If the handler has no entry yet,
+// they contain a whole entry. private lists the paths that no setting opens.
+func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes []string) {
+	files := slices.DeleteFunc(findRefusedFiles(r.Stderr), func(f refusedFile) bool {
+		isPrivate := slices.ContainsFunc(private, func(dir string) bool { return sandbox.IsPathWithin(f.path, dir) })
+		isScript := strings.Contains(f.path, "/secgossip-run-") // bash names its script
+		return isPrivate || isScript || socketPathPattern().MatchString(f.path)
+	})
+	var settings []string
+	if path, owner := findOtherOwner(files, spec.Settings.User); owner != "" {
+		settings = append(settings, "user: "+owner)
+		notes = append(notes, fmt.Sprintf("%q belongs to another user; to run as that user, set user: %s in its "+
+			"entry of handlers", path, owner))
+	}
+	if !spec.LacksEntry {
+		return notes
+	}
+	paths := listPathsToWrite(files)
+	if len(paths) > 0 {
+		settings = append(settings, "writable: ["+quoteList(paths)+"]")
+	}
+	settings = append(settings, listRefusedSettings(e, r)...)
+	format := "its entry, for a new file in config.d: handlers: [{name: %s, %s}]"
+	if needsRootPattern().Match(r.Stderr.Bytes()) || noSuchProcessPattern().Match(r.Stderr.Bytes()) {
+		settings = append(settings, "actions: [NAME]")
+		format = "its entry, for a new file in config.d: {actions: {NAME: 'COMMAND'}, handlers: [{name: %s, %s}]}"
+	}
+	if len(settings) > 0 {
+		notes = append(notes, fmt.Sprintf(format, filepath.Base(spec.Name), strings.Join(settings, ", ")))
+	}
+	if slices.ContainsFunc(paths, func(path string) bool { return findExistingPart(path) != path }) {
+		notes = append(notes, "a writable path must exist, so first create it for the handler's user, or name its folder")
+	}
+	return notes
+}
+
+// listRefusedSettings returns the settings for the network, the home and the limits that a run has lacked.
+func listRefusedSettings(e Event, r sandbox.Result) (settings []string) {
+	if wasRefusedNetwork(r) {
+		settings = append(settings, "network: yes")
+	}
+	if missingCredentialsPattern().Match(r.Stderr.Bytes()) {
+		settings = append(settings, "home: yes")
+	}
+	if errors.Is(r.Err, ErrTimeout) && !e.isQueryExpired() { // no setting extends the deadline of a query
+		settings = append(settings, "timeout: LIMIT")
+	}
+	for _, limit := range limits {
+		if key, _, _ := strings.Cut(limit.setting, ","); limit.isReached(r) {
+			settings = append(settings, key+": LIMIT")
+		}
+	}
+	return settings
+}
+
+// findOtherOwner returns the first path that belongs to neither root nor the handler's user, and its owner. A missing
+// file counts as its folder.
+func findOtherOwner(files []refusedFile, user string) (path, owner string) {
+	if os.Geteuid() != 0 {
+		return "", "" // only root can run a handler as another user
+	}
+	for _, file := range files {
+		path := findExistingPart(file.path)
+		uid := findOwnerID(path)
+		if uid == 0 {
+			continue
+		}
+		if owner := sandbox.UserName(strconv.Itoa(uid)); owner != sandbox.UserName(user) {
+			return path, owner
+		}
+	}
+	return "", ""
+}
+
+// listPathsToWrite returns the writable paths that allow the refused writes.
+func listPathsToWrite(files []refusedFile) (paths []string) {
+	for _, file := range files {
+		path := file.chooseWritablePath()
+		// Python and bash print the same error for reading and writing.
+		if !file.isRead && !isSecretOfRoot(path) && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// chooseWritablePath returns the writable path that allows the refused write.
+func (f refusedFile) chooseWritablePath() string {
+	if !f.isRemoval {
+		if existing := findExistingPart(f.path); findOwnerID(existing) != 0 {
+			return existing
+		}
+		return f.path // the folders of root, such as /etc, would allow too much
+	}
+	// A removal changes the folder. A service may have many subfolders, as in the cache of nginx.
+	folder := findExistingPart(filepath.Dir(f.path))
+	owner := findOwnerID(folder)
+	for owner != 0 && folder != filepath.Dir(folder) && findOwnerID(filepath.Dir(folder)) == owner {
+		folder = filepath.Dir(folder)
+	}
+	return folder
+}
+
+// findExistingPart returns path if it exists, and otherwise its nearest existing folder.
+func findExistingPart(path string) string {
+	for path != filepath.Dir(path) {
+		if _, err := os.Lstat(path); err == nil {
+			break
+		}
+		path = filepath.Dir(path)
+	}
+	return path
+}
+
+// findOwnerID returns the uid of the owner of path. A missing path counts as a path of root.
+func findOwnerID(path string) int {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return 0
+	}
+	uid, _, _ := disk.Owner(info)
+	return uid
+}
+
+// isSecretOfRoot reports whether path is a file of root that other users may not read.
+func isSecretOfRoot(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o004 == 0 && findOwnerID(path) == 0
+}
