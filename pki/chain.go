@@ -2,7 +2,6 @@ package pki
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -24,10 +23,13 @@ const maxPeerChainLength = 2
 // ErrExpired, ErrNotYetValid, ErrRevoked, ErrSignerRevoked, or ErrMismatch if the leaf is of another kind.
 func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind) (Identity, error) {
 	chain, err := t.checkSignatures(certs, now)
-	if err == nil {
-		err = cmp.Or(chain.Standing(now), chain.checkKind(kind))
-	}
 	if err != nil {
+		return Identity{}, err
+	}
+	if err := chain.Standing(now); err != nil {
+		return Identity{}, err
+	}
+	if err := chain.checkKind(kind); err != nil {
 		return Identity{}, err
 	}
 	return chain.Identity, nil
@@ -51,10 +53,10 @@ type trustPart = private.Part[moduleCalls]
 // CheckNodeSignatures is the first half of VerifyChain for a node. The second half is the method Standing.
 func (m moduleCalls) CheckNodeSignatures(certs []*x509.Certificate, now time.Time) (*signedChain, error) {
 	chain, err := m.trust.checkSignatures(certs, now)
-	if err == nil {
-		err = chain.checkKind(KindNode)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := chain.checkKind(KindNode); err != nil {
 		return nil, err
 	}
 	return chain, nil
@@ -79,7 +81,7 @@ func (t *Trust) checkSignatures(certs []*x509.Certificate, now time.Time) (*sign
 			return nil, err
 		}
 	}
-	return &signedChain{id, t, path, replaced}, nil
+	return &signedChain{Identity: id, trust: t, path: path, isRootReplaced: replaced}, nil
 }
 
 func (c *signedChain) checkKind(kind Kind) error {

@@ -26,10 +26,10 @@ func (t *Trust) ServerTLS(own func() (*tls.Certificate, error), accept []Kind, n
 	config.ClientAuth = tls.RequireAnyClientCert
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		peer, err := t.checkSignatures(state.PeerCertificates, now())
-		if err == nil {
-			err = peer.Standing(now())
-		}
 		if err != nil {
+			return err
+		}
+		if err := peer.Standing(now()); err != nil {
 			return err
 		}
 		if !slices.Contains(accept, peer.Kind) {

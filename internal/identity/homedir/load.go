@@ -212,10 +212,11 @@ func (h Home) checkNode(files Files, trust *pki.Trust, now time.Time) ([]*x509.C
 		return nil, nil, h.damagedFileError(fileNodeCert, err)
 	}
 	chain, err := private.Get(trust).CheckNodeSignatures(certs, now)
-	if err == nil {
-		err = chain.Standing(now)
+	if err != nil {
+		return nil, nil, h.explainIdentityError(fileNodeCert, err)
 	}
-	if chain == nil || err != nil && !errors.Is(err, pki.ErrRootReplaced) { // start, so that a keeper can renew the node
+	// A node of a replaced root key must start, so that a keeper can renew it.
+	if err := chain.Standing(now); err != nil && !errors.Is(err, pki.ErrRootReplaced) {
 		return nil, nil, h.explainIdentityError(fileNodeCert, err)
 	}
 	for _, issuer := range certs[1:] {
