@@ -126,10 +126,14 @@ var errRejected = errors.New(
 func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, standing, err error) error {
 	var refusal wire.Refusal
 	refused := errors.As(err, &refusal)
+	issuedAt := conn.ConnectionState().PeerCertificates[0].NotBefore
+	if standing == nil && t.config.Roster.IsReplaced(member, issuedAt) {
+		standing = fmt.Errorf("peer %q: %w", member.Name, errReplaced)
+	}
 	switch {
 	case standing != nil:
 		if refused && refusal.Code == wire.RefusedUnlisted && skipMembership(conn) == nil {
-			return errors.Join(standing, t.compareTrustLists(conn))
+			_ = t.compareTrustLists(conn) // the error may be a further refusal of that peer
 		}
 		return standing
 	case refused && refusal.Code == wire.RefusedRevoked:

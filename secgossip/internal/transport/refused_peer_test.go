@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"testing"
@@ -50,6 +51,29 @@ func TestDiallerDoesNotBelieveARevokedNode(t *testing.T) {
 					t.Errorf("a has taken %q", got)
 				}
 			})
+		})
+	}
+}
+
+// The certificate of a replaced node is still valid. Only the roster shows that another key has its name.
+func TestDiallerIgnoresTheRefusalOfAReplacedNode(t *testing.T) {
+	for _, isReplaced := range []bool{true, false} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			a, b := c.pair()
+			if isReplaced {
+				a.addPeers(b.newReplacement().start())
+			}
+			answerAsStranger(t, b, must(b.certificate())(t), func(conn *tls.Conn) {
+				receiveHello(conn)
+				wire.WriteRefusal(conn, wire.RefusedRevoked)
+				writeMembership(conn, nil, nil, nil)
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), streamTimeout)
+			defer cancel()
+			_, _, _, err := a.dialEndpoint(ctx, ctx, b.addr, "", wire.PurposeEpoch)
+			if isIgnored := a.Acceptance().Refusals == 0; isIgnored != isReplaced {
+				t.Errorf("the refusal is ignored: %t, want %t (%v)", isIgnored, isReplaced, err)
+			}
 		})
 	}
 }
