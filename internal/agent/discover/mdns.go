@@ -50,11 +50,11 @@ func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (stop
 	if err != nil {
 		return nil, fmt.Errorf("mdns: %w", err)
 	}
-	server, err := mdns.NewServer(&mdns.Config{Zone: zone, Iface: n.Iface, Logger: discardLogger()})
+	r, err := startResponder(zone, n.Iface)
 	if err != nil {
 		return nil, fmt.Errorf("mdns: %w", err)
 	}
-	return server.Shutdown, nil
+	return r.close, nil
 }
 
 // queryTimeout is how long Query waits for mDNS responses.
