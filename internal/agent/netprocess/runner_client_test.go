@@ -29,7 +29,7 @@ func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 	})
 }
 
-func TestRecentStatusReadsFilesRarelyUnlessTheyCauseAWarning(t *testing.T) {
+func TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := net.Pipe()
 		r, runner := newRunnerClient(link.New(a, link.Network)), link.New(b, link.Runner)
@@ -56,7 +56,9 @@ func TestRecentStatusReadsFilesRarelyUnlessTheyCauseAWarning(t *testing.T) {
 		time.Sleep(fileCheckInterval + time.Second)
 		expect("after the interval", 1, 1)
 		changedKeys = nil
-		expect("right after the repair", 0, 1)
+		expect("right after the repair", 1, 1)
+		time.Sleep(warningCheckInterval + time.Second)
+		expect("soon after the repair", 0, 1)
 	})
 }
 
