@@ -56,6 +56,7 @@ func (e *env) reportBlockedHandlers(
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), hosts.isAwaited) {
 					isPrinted[p.GetWhat()] = true
 					next := e.localizeHint(problem.ParseAgentFix(p.GetNext(), p.GetCommands()))
+					next = problem.FormatSuggestion(p.GetNodes(), next)
 					progress.ShowNote("secgossip: " + term.SafeText(p.GetWhat()) + "\n  next: " + term.SafeText(next))
 				}
 			}

@@ -74,6 +74,9 @@ func newHandlersCmd(e *env) *cobra.Command {
 					e.showHandlers(w, views, e.outputWidth())
 					for _, file := range unused {
 						fix := e.localizeHint(problem.ParseReleasedFix(term.SafeText(file.Fix)))
+						if s.MayBeRemote() && fix != "" {
+							fix = problem.FormatSuggestion([]string{"the agent"}, fix)
+						}
 						fmt.Fprintln(w, problem.JoinFix(term.SafeText(file.Reason), fix))
 					}
 				})

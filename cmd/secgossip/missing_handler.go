@@ -77,7 +77,7 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	hostsByText := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		for _, file := range search[node].GetUnusedFiles() {
-			text := term.SafeText(file.GetReason()) + "; fix there: " + term.SafeText(file.GetFix())
+			text := term.SafeText(file.GetReason()) + "; the host suggests: " + term.SafeText(file.GetFix())
 			hostsByText[text] = append(hostsByText[text], term.SafeText(node))
 		}
 	}

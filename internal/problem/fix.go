@@ -115,14 +115,35 @@ func (f Fix) Map(change func(string) string) Fix {
 	return f
 }
 
-// callPattern matches a quoted word of a command line, or a call of secgossip without flags before its subcommand.
-var callPattern = pattern.New(`\\.|'[^']*'|\bsecgossip ([a-z][a-z-]*)`)
+// wordPattern matches one word of a command line, with its quotes. Each operator of the shell is a word too.
+var wordPattern = pattern.New(`(?:\\.|'[^']*'|"[^"]*"|[^\s|;&()])+|\S`)
 
-// findSubcommands returns the start and the end of each subcommand of secgossip in a command line.
+// commandLine is a command line that is split into words.
+type commandLine struct {
+	words      []string
+	offsets    []int // of each word in the line
+	localCount int   // number of words before the first ssh; later words may run on another host
+}
+
+func parseCommandLine(line string) (c commandLine) {
+	for _, at := range wordPattern().FindAllStringIndex(line, -1) {
+		c.words = append(c.words, line[at[0]:at[1]])
+		c.offsets = append(c.offsets, at[0])
+	}
+	c.localCount = slices.Index(c.words, "ssh")
+	if c.localCount < 0 {
+		c.localCount = len(c.words)
+	}
+	return c
+}
+
+// findSubcommands returns the start and the end of each subcommand of secgossip that runs on the host of a command
+// line. It omits a call that has flags before its subcommand.
 func findSubcommands(line string) (all [][]int) {
-	for _, at := range callPattern().FindAllStringSubmatchIndex(line, -1) {
-		if at[2] >= 0 {
-			all = append(all, at[2:])
+	c := parseCommandLine(line)
+	for i := 1; i < c.localCount; i++ {
+		if word := c.words[i]; c.words[i-1] == "secgossip" && word[0] >= 'a' && word[0] <= 'z' {
+			all = append(all, []int{c.offsets[i], c.offsets[i] + len(word)})
 		}
 	}
 	return all

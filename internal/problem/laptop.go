@@ -2,7 +2,6 @@ package problem
 
 import (
 	"slices"
-	"strings"
 )
 
 // ForLaptop returns the fix for a home that has a client and no node. A fix names the commands for a host, because
@@ -10,25 +9,33 @@ import (
 func (f Fix) ForLaptop() Fix {
 	f = slices.Clone(f)
 	for i, part := range f {
-		if line := findLaptopCommand(strings.Fields(part.Text)); part.IsCommand && line != "" {
+		if !part.IsCommand {
+			continue
+		}
+		if line := findLaptopCommand(part.Text); line != "" {
 			f[i] = Part{line, true, ""}
 		}
 	}
 	return f
 }
 
-// findLaptopCommand returns the laptop's form of a command line, or "" if the line needs no change.
-func findLaptopCommand(words []string) string {
+// findLaptopCommand returns the laptop's form of a command line, or "" if the line needs no change. The line may come
+// from any member.
+func findLaptopCommand(line string) string {
+	c := parseCommandLine(line)
+	words := c.words[:c.localCount]
 	node, file := slices.Index(words, "node"), slices.Index(words, "--root-file")
 	switch {
-	case node > 0 && words[node-1] == "issue" && slices.Contains(words, "keeper"):
+	case slices.Contains(c.words, "renew") && slices.Contains(c.words, "--root-file"):
+		return "secgossip pki rotate --again" // renews the issuing keys of all keepers, without a login
+	case !slices.Contains(words, "secgossip"):
+		return ""
+	case node > 0 && node+1 < len(words) && words[node-1] == "issue" && slices.Contains(words, "keeper"):
 		return "secgossip invite " + words[node+1] + " --role keeper --via HOST"
-	case slices.Equal(words, []string{"secgossip", "handlers", "runs"}):
+	case slices.Equal(c.words, []string{"secgossip", "handlers", "runs"}):
 		return "secgossip handlers runs --node NAME"
 	case file < 0 || file+1 == len(words):
 		return ""
-	case slices.Contains(words, "renew"): // a new root key renews the issuing keys of all keepers
-		return "secgossip pki rotate --again"
 	}
-	return strings.Join(slices.Replace(words, file, file+2, "--via", "HOST"), " ")
+	return line[:c.offsets[file]] + "--via HOST" + line[c.offsets[file+1]+len(words[file+1]):]
 }

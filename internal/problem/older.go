@@ -63,6 +63,25 @@ func (f Fix) Labeled() (text string) {
 	return text
 }
 
+// FormatSuggestion returns the text of a fix as the suggestion of the hosts that have sent it. Without authors, it
+// returns the text unchanged. Agents put "on HOST: " before a fix, which would read as a place and not as a source.
+//
+// Threat C13: a member can write any command into its fix.
+func FormatSuggestion(authors []string, text string) string {
+	if len(authors) == 0 {
+		return text
+	}
+	verb, place := " suggests", " (on that host)"
+	if len(authors) > 1 {
+		verb, place = " suggest", " (on these hosts)"
+	}
+	text, hasPlace := strings.CutPrefix(text, Problem{Nodes: authors}.hostPrefix("on "))
+	if !hasPlace {
+		place = ""
+	}
+	return joinHosts(authors) + verb + place + ": " + text
+}
+
 // CodeOfOlderText returns the code for a description and a fix that an agent of an earlier release has written.
 func CodeOfOlderText(description, fix string) string {
 	if strings.Contains(description, " is not completed: ") {

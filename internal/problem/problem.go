@@ -83,15 +83,19 @@ func (p Problem) Step() string {
 func (p *Problem) Hint() string { return p.Next }
 
 func (p Problem) hostPrefix(preposition string) string {
-	const most = 8
-	names := p.Nodes
-	if len(names) == 0 {
+	if len(p.Nodes) == 0 {
 		return ""
 	}
+	return preposition + joinHosts(p.Nodes) + ": "
+}
+
+// joinHosts returns the first names as a list.
+func joinHosts(names []string) string {
+	const most = 8
 	if len(names) > most {
 		names = append(names[:most:most], "others")
 	}
-	return preposition + strings.Join(names, ", ") + ": "
+	return strings.Join(names, ", ")
 }
 
 // KeyOf returns a text that identifies p for as long as the problem lasts.

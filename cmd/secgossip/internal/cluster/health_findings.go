@@ -65,6 +65,17 @@ func sandboxNotes(info *secgossipv1.GetInfoResponse) (notes []doctor.Finding) {
 	return notes
 }
 
+// nameAuthor makes node the author of each finding that has no author yet.
+func nameAuthor(node string, lists ...[]doctor.Finding) {
+	for _, list := range lists {
+		for i := range list {
+			if len(list[i].Authors) == 0 {
+				list[i].Authors = []string{node}
+			}
+		}
+	}
+}
+
 // nameHostInFixes adapts the problems from the agent of node for a client on another host, such as a laptop. If a fix
 // works only on the agent's host, the fix names that host, and its commands do not get the client's flags.
 func nameHostInFixes(problems []*secgossipv1.Problem, node string) {

@@ -76,3 +76,25 @@ func TestStatusAdvisesASecondKeeperWithoutFailing(t *testing.T) {
 		}
 	}
 }
+
+func TestHintOfAnotherHostIsItsSuggestion(t *testing.T) {
+	info := &secgossipv1.GetInfoResponse{
+		Sections: map[string]*secgossipv1.InfoSection{"agent": {Values: map[string]string{"name": "a"}}},
+	}
+	for _, test := range []struct {
+		isRemote   bool
+		nodes      []string
+		next, want string
+	}{
+		{next: "wait", want: "wait"},
+		{isRemote: true, next: "wait", want: "a suggests: wait"},
+		{nodes: []string{"c"}, next: "on c: wait", want: "c suggests (on that host): wait"},
+		{isRemote: true, nodes: []string{"b", "c"}, next: "on b, c: wait", want: "b, c suggest (on these hosts): wait"},
+	} {
+		problems := []*secgossipv1.Problem{{Nodes: test.nodes, Next: test.next}}
+		got := healthOf(healthAnswers{Info: info, Problems: problems, isRemote: test.isRemote}, time.Now()).Warnings[0]
+		if got.FormatStep() != test.want || got.NextStep != test.next {
+			t.Errorf("got %q, and %q for JSON; want %q and %q", got.FormatStep(), got.NextStep, test.want, test.next)
+		}
+	}
+}

@@ -22,9 +22,9 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 		says     string // expected end of the output
 	}{
 		"nothing":      {nil, session.ExitDone, "\nAll is well.\n"},
-		"another host": {[]*secgossipv1.Problem{full}, session.ExitFailed, "\nWARNING: b: files cannot be written.\n  next: free disk space\n"},
+		"another host": {[]*secgossipv1.Problem{full}, session.ExitFailed, "\nWARNING: b: files cannot be written.\n  next: b suggests: free disk space\n"},
 		"silence":      {[]*secgossipv1.Problem{silent}, session.ExitSilent, "\nWARNING: no answer from d.\n  next: look there\n"},
-		"both":         {[]*secgossipv1.Problem{silent, full}, session.ExitFailed, "\n  next: free disk space\n"},
+		"both":         {[]*secgossipv1.Problem{silent, full}, session.ExitFailed, "\n  next: b suggests: free disk space\n"},
 		"advice":       {[]*secgossipv1.Problem{advice}, session.ExitDone, "\nTO DO: the root is on this host.\n  next: export it\n"},
 		"an old agent": {cluster.ProblemsOfOldAgent(cluster.HealthyAnswers(now)), session.ExitDone, "\n  next: upgrade secgossip there, and restart the agent\n"},
 	} {

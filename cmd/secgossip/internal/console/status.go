@@ -47,10 +47,11 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 	}
 	for _, warning := range v.Warnings {
 		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", term.SafeText(warning.Description),
-			term.SafeText(warning.NextStep))
+			term.SafeText(warning.FormatStep()))
 	}
 	for _, advice := range v.Advice {
-		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", term.SafeText(advice.Description), term.SafeText(advice.NextStep))
+		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", term.SafeText(advice.Description),
+			term.SafeText(advice.FormatStep()))
 	}
 	if len(v.VanishedNodes) > 0 {
 		fmt.Fprintf(w, "\nNote: %s.\n", VanishedText(v.VanishedNodes))
@@ -58,7 +59,7 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 	// Group the features by hint, because one upgrade enables several features.
 	byNext := make(map[string]string)
 	for _, feature := range v.HeldBack {
-		byNext[feature.NextStep] += fmt.Sprintf("Note: %s.\n", term.SafeText(feature.Description))
+		byNext[feature.FormatStep()] += fmt.Sprintf("Note: %s.\n", term.SafeText(feature.Description))
 	}
 	for _, next := range slices.Sorted(maps.Keys(byNext)) {
 		fmt.Fprintf(w, "\n%s  next: %s\n", byNext[next], term.SafeText(next))

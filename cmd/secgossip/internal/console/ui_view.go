@@ -51,7 +51,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 			p.Nodes = []string{h.Node} // the view of the host has the output
 		}
 		view.Problems = append(view.Problems, ui.Problem{
-			What: term.SafeText(p.Description), Next: term.SafeLines(p.NextStep),
+			What: term.SafeText(p.Description), Next: term.SafeLines(p.FormatStep()),
 			Nodes: lists.Convert(p.Nodes, term.SafeText),
 			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
 		})

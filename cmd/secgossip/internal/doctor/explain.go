@@ -205,6 +205,6 @@ func ClusterFinding(reported Finding) Finding {
 	return Finding{
 		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),
 		Description: problem.TrimCause(reported.Description, reported.Cause), NextStep: reported.NextStep,
-		Fix: reported.Fix,
+		Fix: reported.Fix, Authors: reported.Authors,
 	}
 }

@@ -103,6 +103,9 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	s := Session{Addr: "127.0.0.1:1", Client: &client.Client{Timeout: time.Second}, Operator: new(homedir.Client)}
 	err := s.ExplainCallError(connect.NewError(connect.CodeUnavailable, "x").WithCause(fmt.Errorf("certificate %w", pki.ErrExpired)))
+	if got := HintOf(err).String(); !strings.Contains(got, "which anyone can copy") {
+		t.Errorf("got the hint %q, want a note that the certificate is unproven", got)
+	}
 	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(HintOf(err).String(), "a keeper renews its certificate") {
 		t.Errorf("got %q, and then %q", err, HintOf(err).String())
 	}

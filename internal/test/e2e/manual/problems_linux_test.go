@@ -40,7 +40,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 644 /usr/local/lib/secgossip/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* is not executable\.\n  next: on web-2: chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* is not executable\.\n  next: web-2 suggests \(on that host\): chmod`,
 		repair:        `chmod 755 /usr/local/lib/secgossip/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
