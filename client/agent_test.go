@@ -78,7 +78,7 @@ func (c *cluster) serve(addr string, a *fakeAgent) (at string, stop func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = server.Serve(rpc.NewListener(listener, node.Trust.ServerTLS(own, []pki.Kind{pki.KindClient}, time.Now)))
+		_ = server.Serve(rpc.NewListener(listener, node.Trust.ServerTLS(own, []pki.Kind{pki.KindClient}, time.Now), slog.Default()))
 	}()
 	return listener.Addr().String(), func() { server.Close(); <-ended; node.Destroy() }
 }

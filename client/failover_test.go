@@ -104,7 +104,7 @@ func (c *cluster) openScene(scene *crashScene) *client.Client {
 		own := func() (*tls.Certificate, error) { return node.Identity.Certificate() }
 		config := node.Trust.ServerTLS(own, []pki.Kind{pki.KindClient}, time.Now)
 		var serving sync.WaitGroup
-		serving.Go(func() { _ = server.Serve(rpc.NewListener(listener, config)) })
+		serving.Go(func() { _ = server.Serve(rpc.NewListener(listener, config, slog.Default())) })
 		c.t.Cleanup(func() { server.Close(); serving.Wait(); node.Destroy() })
 		addresses = append(addresses, name+"@"+listener.Addr().String())
 	}

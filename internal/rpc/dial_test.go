@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -22,7 +23,7 @@ func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 	}
 	full := &droppingListener{Listener: inner}
 	full.dropsLeft.Store(3)
-	listener := NewListener(full, a.serverTLS())
+	listener := NewListener(full, a.serverTLS(), slog.Default())
 	var asked atomic.Int64
 	server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		asked.Add(1)
@@ -75,7 +76,7 @@ func TestRefusedClientReceivesTheTLSAlert(t *testing.T) {
 	}
 	server := NewServer(http.NotFoundHandler())
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(NewListener(inner, a.serverTLS())) })
+	serving.Go(func() { _ = server.Serve(NewListener(inner, a.serverTLS(), slog.Default())) })
 	defer serving.Wait()
 	defer server.Close()
 	config, _ := a.credentials(t, "ops", "admin")

@@ -39,6 +39,7 @@ func (l *Listener) serveGuest(ctx context.Context, raw *slots.Conn) bool {
 	raw.MarkHello()
 	_, _ = raw.Read(preamble[:]) // discards the bytes of Peek
 	conn, err := raw.Handshake(ctx, guests.TLS)
+	l.panics.Record(err)
 	if err == nil && conn.SetDeadline(time.Now().Add(guestTimeout)) == nil && serve(conn) == nil {
 		conn.Close()
 	} else {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -64,7 +65,7 @@ func inBubble(t *testing.T, story func(t *testing.T, q *testListener)) {
 	outside := newAgent()
 	synctest.Test(t, func(t *testing.T) {
 		q := &testListener{agent: *outside, t: t, pipes: pipeListener{make(chan net.Conn), make(chan struct{})}}
-		q.Listener = NewListener(q.pipes, q.serverTLS())
+		q.Listener = NewListener(q.pipes, q.serverTLS(), slog.Default())
 		served := make(chan struct{})
 		go func() {
 			defer close(served)
@@ -367,7 +368,7 @@ func TestCloseWaitsForHandshakes(t *testing.T) {
 	outside := newAgent()
 	synctest.Test(t, func(t *testing.T) {
 		q := &testListener{agent: *outside, t: t, pipes: pipeListener{make(chan net.Conn), make(chan struct{})}}
-		q.Listener = NewListener(q.pipes, q.serverTLS())
+		q.Listener = NewListener(q.pipes, q.serverTLS(), slog.Default())
 		first := make(chan net.Conn)
 		go func() {
 			conn, _ := q.Accept()

@@ -107,7 +107,7 @@ func (a *agent) serverTLS() *tls.Config {
 
 // serve serves handler on a free port until the test ends.
 func (a *agent) serve(t *testing.T, handler http.Handler) {
-	a.listener = NewListener(must(net.Listen("tcp", "127.0.0.1:0")), a.serverTLS())
+	a.listener = NewListener(must(net.Listen("tcp", "127.0.0.1:0")), a.serverTLS(), slog.Default())
 	server := NewServer(a.listener.LimitClients(handler))
 	a.addr = a.listener.Addr().String()
 	done := make(chan error, 1)

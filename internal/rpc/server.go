@@ -57,8 +57,8 @@ func NewServer(handler http.Handler) *http.Server {
 			PingTimeout:          bodyTimeout,
 			WriteByteTimeout:     stallTimeout,
 		},
-		// net/http logs every broken request, which would let any peer flood the log. recoverPanics logs
-		// panics in procedures separately.
+		// net/http logs every broken request, which would let any peer flood the log. RecoverGate and
+		// recoverPanics log panics separately.
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 }

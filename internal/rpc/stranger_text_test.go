@@ -2,9 +2,13 @@ package rpc
 
 import (
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"math/big"
+	"errors"
+	"net"
+	"net/http/httptest"
+	"net/url"
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/truststates"
@@ -13,23 +17,26 @@ import (
 
 // The commands take IsRefusedHandshake to mean that a genuine agent has refused the client.
 func TestStrangersCertificateIsNoRefusedHandshake(t *testing.T) {
+	const alert = "remote error: tls: bad certificate"
 	key, now := truststates.Key(100), truststates.Now
-	var chain []*x509.Certificate
-	signer := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "remote error: tls: bad certificate"},
-		NotBefore: now, NotAfter: now.AddDate(1, 0, 0),
-	}
-	leaf := &x509.Certificate{SerialNumber: big.NewInt(2), NotBefore: now, NotAfter: signer.NotAfter}
-	for _, cert := range []*x509.Certificate{leaf, signer} {
-		raw, err := x509.CreateCertificate(rand.Reader, cert, signer, key.Public(), key)
-		if err != nil {
-			t.Fatal(err)
+	signer := &x509.Certificate{Subject: pkix.Name{CommonName: alert}, NotBefore: now, NotAfter: now.AddDate(1, 0, 0)}
+	for name, templates := range map[string][]*x509.Certificate{
+		"name of the signer": {{NotBefore: now, NotAfter: signer.NotAfter}, signer},
+		"malformed URI":      {{URIs: []*url.URL{{Opaque: alert}}}},
+	} {
+		own := tls.Certificate{PrivateKey: key}
+		for _, cert := range templates {
+			raw := must(x509.CreateCertificate(rand.Reader, cert, signer, key.Public(), key))
+			own.Certificate = append(own.Certificate, raw)
 		}
-		cert, _ = x509.ParseCertificate(raw)
-		chain = append(chain, cert)
-	}
-	_, err := truststates.All(t)[0].NewTrust().VerifyChain(chain, now, pki.KindNode)
-	if IsRefusedHandshake(dialError("192.0.2.1:7373", err)) {
-		t.Errorf("counts as a refusal by an agent: %v", err)
+		server := httptest.NewUnstartedServer(nil)
+		server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{own}})
+		server.Start()
+		config, _ := newAgent().credentials(t, "ops", "admin")
+		_, err := dialer{config, new(net.Dialer).DialContext}.DialTLS(t.Context(), "tcp", server.Listener.Addr().String())
+		server.Close()
+		if IsRefusedHandshake(err) || !errors.Is(err, pki.ErrProfile) {
+			t.Errorf("%s: got %v, want an invalid certificate", name, err)
+		}
 	}
 }

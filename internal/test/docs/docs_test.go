@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"go/ast"
 	"go/types"
+	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -221,7 +222,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener := rpc.NewListener(socket, new(tls.Config))
+	listener := rpc.NewListener(socket, new(tls.Config), slog.Default())
 	defer listener.Close()
 	want := []string{"events_coalesced"} // counted outside the core
 	want = slices.AppendSeq(want, maps.Keys(listener.Counters()))

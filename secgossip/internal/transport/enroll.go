@@ -24,6 +24,7 @@ func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Keys.Certificate)))
+	t.panics.Record(err)
 	if err == nil {
 		err = conn.SetDeadline(time.Now().Add(enrollTimeout))
 	}
