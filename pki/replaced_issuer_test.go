@@ -1,7 +1,6 @@
 package pki_test
 
 import (
-	"crypto/ed25519"
 	"crypto/x509"
 	"testing"
 	"time"
@@ -18,10 +17,6 @@ func check[T any](v T, err error) func(testing.TB) T {
 		}
 		return v
 	}
-}
-
-func publicKey(number byte) ed25519.PublicKey {
-	return truststates.Key(number).Public().(ed25519.PublicKey)
 }
 
 // afterReplacement returns a host's trust store after root key 2 has replaced root key 1, and both authorities. The old
@@ -48,11 +43,11 @@ func TestReplacedRootKeyCannotHideItsSuccessor(t *testing.T) {
 	for name, signed := range map[string]time.Time{"long": now, "short": now.Add(time.Minute - pki.IssuerLife)} {
 		trust, old, next := afterReplacement(t, func(*pki.Trust, *pki.Authority) {})
 		client := func(name pki.Name, key byte) []byte {
-			return check(next.Client(pki.ClientRequest{Name: name, SigningKey: publicKey(key)}, now))(t).Credential
+			return check(next.Client(pki.ClientRequest{Name: name, SigningKey: truststates.PublicKey(key)}, now))(t).Credential
 		}
 		known := client("admin", 10)
 		check(trust.VerifyCredential(known, now))(t)
-		if added, _ := trust.AddIssuer(check(old.Issuer("x", publicKey(2), signed))(t), now); added {
+		if added, _ := trust.AddIssuer(check(old.Issuer("x", truststates.PublicKey(2), signed))(t), now); added {
 			t.Errorf("%s: the host stores and forwards an issuer that has the key of the current root", name)
 		}
 		later := now.Add(time.Hour)
@@ -70,15 +65,15 @@ func TestReplacedRootKeyCannotChangeAnIssuer(t *testing.T) {
 	now, begin := truststates.Now, truststates.Now.AddDate(0, -1, 0)
 	var node []byte
 	trust, old, _ := afterReplacement(t, func(trust *pki.Trust, old *pki.Authority) {
-		raw := check(old.Issuer("keeper", publicKey(30), begin))(t)
+		raw := check(old.Issuer("keeper", truststates.PublicKey(30), begin))(t)
 		check(trust.AddIssuer(raw, begin))(t)
 		issuer := check(pki.NewAuthority(check(x509.ParseCertificate(raw))(t), truststates.Key(30), trust))(t)
-		request := pki.NodeRequest{Name: "web", SigningKey: publicKey(40), AgreementKey: [32]byte{9}}
+		request := pki.NodeRequest{Name: "web", SigningKey: truststates.PublicKey(40), AgreementKey: [32]byte{9}}
 		node = check(issuer.Node(request, begin))(t).Credential
 		check(trust.VerifyCredential(node, begin))(t)
 	})
 	credential := check(trust.VerifyFormer(node, begin))(t)
-	_, _ = trust.AddIssuer(check(old.Issuer("other", publicKey(30), now))(t), now)
+	_, _ = trust.AddIssuer(check(old.Issuer("other", truststates.PublicKey(30), now))(t), now)
 	if got := check(x509.ParseCertificate(trust.SignerCertificate(credential)))(t).Subject.CommonName; got != "keeper" {
 		t.Errorf("the issuing key of %q now belongs to %q", "keeper", got)
 	}

@@ -2,13 +2,11 @@ package pki
 
 import (
 	"bytes"
-	"crypto/ed25519"
 	cryptorand "crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -428,28 +426,4 @@ func TestKeyIDOfAnotherLengthIsRefusedAfterAReplacement(t *testing.T) {
 			t.Errorf("chain with an id of %d bytes: got no error", length)
 		}
 	}
-}
-
-// A peer sends certificates before it is authenticated. A replaced root key adds further paths to their verification.
-func FuzzChangedCertificateIsRefusedAfterAReplacement(f *testing.F) {
-	s := newSuccession(f)
-	s.addCertificates(f, s.trust, s.retirement)
-	for _, raw := range [][]byte{mustNode(f, s.issuer).Chain[0], s.rootDER, s.reissuedIssuer, s.link, s.retirement} {
-		f.Add(raw)
-	}
-	issuer := mustParse(f, s.issuerDER)
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		cert, err := x509.ParseCertificate(raw)
-		if err != nil {
-			return
-		}
-		isGenuine := slices.ContainsFunc([]*Authority{s.root, s.nextRoot, s.issuer}, func(by *Authority) bool {
-			return ed25519.Verify(by.Signer().Public().(ed25519.PublicKey), cert.RawTBSCertificate, cert.Signature)
-		})
-		added, _ := s.trust.AddIssuer(raw, testNow)
-		_, err = s.trust.VerifyChain([]*x509.Certificate{cert, issuer}, testNow, KindNode)
-		if (added || err == nil) && !isGenuine {
-			t.Errorf("got that %x is accepted, want an error", raw)
-		}
-	})
 }

@@ -1,6 +1,8 @@
 package pki_test
 
 import (
+	"bytes"
+	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/asn1"
@@ -46,14 +48,15 @@ func imitate(t testing.TB, cert *x509.Certificate, signerID []byte, hasOwnKey bo
 }
 
 // Each two bytes of input choose a certificate of the cluster's history, and whether and how a stranger imitates it.
-// Callers continue a handshake after the errors in genuineOnly, so a stranger's leaf must never cause them.
+// The errors in genuineOnly describe a genuine certificate, so a stranger's leaf must never cause them.
 func FuzzStrangersChainIsRefusedInEachState(f *testing.F) {
 	states := truststates.All(f)
 	var genuine []*x509.Certificate
 	ids := [][]byte{nil, {1}, make([]byte, 20)}
 	for _, raw := range states[len(states)-1].Certificates {
 		cert, _ := x509.ParseCertificate(raw)
-		if genuine = append(genuine, cert); cert.IsCA &&
+		genuine = append(genuine, cert)
+		if cert.IsCA &&
 			!slices.ContainsFunc(ids, func(id []byte) bool { return slices.Equal(id, cert.SubjectKeyId) }) {
 			ids = append(ids, cert.SubjectKeyId)
 		}
@@ -92,6 +95,54 @@ func FuzzStrangersChainIsRefusedInEachState(f *testing.F) {
 			_ = trust.CheckMember(cert)
 			_ = trust.Rechained([][]byte{cert.Raw, cert.Raw})
 			trust.AcceptChain([]*x509.Certificate{cert}, truststates.Now)
+		}
+	})
+}
+
+func FuzzChangedCertificateIsRefusedInEachState(f *testing.F) {
+	states := truststates.All(f)
+	var genuine []*x509.Certificate
+	for i, raw := range states[len(states)-1].Certificates {
+		genuine = append(genuine, check(x509.ParseCertificate(raw))(f))
+		f.Add(uint8(i), raw)
+	}
+	issuer := genuine[7] // of keeper-1, which no state ends
+	f.Fuzz(func(t *testing.T, number uint8, raw []byte) {
+		cert, err := x509.ParseCertificate(raw)
+		if err != nil {
+			return
+		}
+		// Each process of the fuzzer has other serial numbers, but the same keys.
+		isGenuine := slices.ContainsFunc(genuine, func(by *x509.Certificate) bool {
+			return by.IsCA && ed25519.Verify(by.PublicKey.(ed25519.PublicKey), cert.RawTBSCertificate, cert.Signature)
+		})
+		trust := states[int(number)%len(states)].NewTrust()
+		added, _ := trust.AddIssuer(raw, truststates.Now)
+		_, err = trust.VerifyChain([]*x509.Certificate{cert, issuer}, truststates.Now, pki.KindNode)
+		if (added || err == nil) && !isGenuine {
+			t.Errorf("got that %x is accepted, want an error", raw)
+		}
+	})
+}
+
+func FuzzChangedTrustListIsRefusedInEachState(f *testing.F) {
+	states := truststates.All(f)
+	for number := range states {
+		f.Add(uint8(number), uint(0), []byte{})
+		f.Add(uint8(number), uint(40), []byte{1, 0x80})
+	}
+	f.Fuzz(func(t *testing.T, number uint8, offset uint, mask []byte) {
+		root := states[int(number)%len(states)].NewRoot(t)
+		list := pki.TrustList{Nodes: []pki.ListEntry{{1}, {2}}, Ended: []pki.ListEntry{{3}}}
+		genuine := check(root.SignTrustList(list, truststates.Now))(t)
+		raw := bytes.Clone(genuine)
+		for i, bits := range mask {
+			raw[(offset+uint(i))%uint(len(raw))] ^= bits
+		}
+		for _, raw := range [][]byte{mask, raw[:offset%uint(len(raw))], raw} {
+			if _, err := root.Trust().AddTrustList(raw); (err == nil) != bytes.Equal(raw, genuine) {
+				t.Errorf("got %v for %x, want that only %x is accepted", err, raw, genuine)
+			}
 		}
 	})
 }

@@ -27,8 +27,9 @@ func TestGateRefusesACallWithoutATokenInEachState(t *testing.T) {
 			chain, _ := x509.ParseCertificates(slices.Concat(state.Certificates[i : i+2]...))
 			request, answer := httptest.NewRequest("POST", "/Renew", nil), httptest.NewRecorder()
 			request.TLS = &tls.ConnectionState{HandshakeComplete: true, PeerCertificates: chain}
-			if gate.Wrap(http.NotFoundHandler()).ServeHTTP(answer, request); answer.Code != http.StatusUnauthorized {
-				t.Errorf("%s, %s: got status %d", state.Name, chain[0].Subject, answer.Code)
+			gate.Wrap(http.NotFoundHandler()).ServeHTTP(answer, request)
+			if answer.Code != http.StatusUnauthorized {
+				t.Errorf("%s, %s: got status %d, want 401", state.Name, chain[0].Subject, answer.Code)
 			}
 		}
 	}

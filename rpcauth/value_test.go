@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/truststates"
 )
 
 func (c *testCluster) signValue(t testing.TB, token []byte, req ValueRequest) []byte {
@@ -56,12 +58,16 @@ func TestValueQueryNeedsTheGrantForItsName(t *testing.T) {
 }
 
 func FuzzChangedValueRequestDoesNotVerify(f *testing.F) {
-	c := newCluster(f, "demo")
-	verifier := NewVerifier(c.trust)
-	genuine := c.signValue(f, c.token(f, "ci", "event:*"), ValueRequest{Name: "deploy", Text: []byte("v1")})
-	f.Add(0, []byte{})
-	f.Add(40, []byte{1, 0x80})
-	f.Fuzz(func(t *testing.T, offset int, mask []byte) {
+	states := truststates.At(f, start)
+	for number := range states {
+		f.Add(uint8(number), 0, []byte{})
+		f.Add(uint8(number), 40, []byte{1, 0x80})
+	}
+	f.Fuzz(func(t *testing.T, number uint8, offset int, mask []byte) {
+		root := states[int(number)%len(states)].NewRoot(t)
+		c := &testCluster{"demo", root, root.Trust()}
+		verifier := NewVerifier(c.trust)
+		genuine := c.signValue(t, c.token(t, "ci", "event:*"), ValueRequest{Name: "deploy", Text: []byte("v1")})
 		raw := bytes.Clone(genuine)
 		for i, bits := range mask {
 			raw[(uint(offset)+uint(i))%uint(len(raw))] ^= bits
