@@ -12,7 +12,9 @@ type removal struct {
 	testDir  string // folder of the test, if it is not the folder of file
 }
 
-var removals = slices.Concat(generalRemovals, failoverRemovals, evictionRemovals, signerRemovals, rightsRemovals)
+var removals = slices.Concat(
+	generalRemovals, failoverRemovals, evictionRemovals, signerRemovals, rightsRemovals, endedKeyRemovals,
+)
 
 var generalRemovals = []removal{
 	{

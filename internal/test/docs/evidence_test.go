@@ -48,7 +48,8 @@ var defences = map[string]string{
 		"TestOneRunOfAPeerKeepsOneSender TestEpochThatComesBackIsNotSealedWith " +
 		"TestEpochIsRotatedByTheVolumeOfAllMembers TestOnlyMembersWithoutARecentSyncAreAsked " +
 		"TestLiarDoesNotRotateTheCluster TestEveryRunHasABootNonceOfItsOwn",
-	"N12": "TestEveryFlippedBitIsDropped TestEveryTruncationIsDropped TestEveryBitHasAMeaning " +
+	"N12": "TestPanicInAHandshakeClosesOnlyThatConnection " +
+		"TestEveryFlippedBitIsDropped TestEveryTruncationIsDropped TestEveryBitHasAMeaning " +
 		"TestEveryFlippedBitIsRefused TestEveryTruncationAndExtensionIsRefused FuzzParseHasOneEncoding " +
 		"FuzzNothingUnsealedIsAccepted FuzzHeaderHasOneEncoding FuzzPlaintextHasOneEncoding FuzzGossipHasOneEncoding " +
 		"FuzzFrameHasOneEncoding FuzzHelloHasOneEncoding FuzzPreambleHasOneEncoding FuzzChallengeHasOneEncoding " +
@@ -95,6 +96,7 @@ var defences = map[string]string{
 	"N20": "TestProbesAreBounded",
 	"N21": "TestInvitationForSeveralHostsCountsThemExactly TestSharedInvitationReplacesNoHost " +
 		"TestSharedInvitationEndsByEvictionRevocationOrExpiry TestOnlyNodesShareAnInvitation",
+	"N22": "TestResponderAnswersOnlyItsGroupOnItsInterface TestRepeatedQuestionIsAnsweredOnce",
 	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterCannotJoin " +
 		"TestBadCertificatesEndHandshakesInBothDirections TestPreambleWithoutAValidCertificateIsRejected " +
 		"TestHandshakesWithAStolenPreambleKeyDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
@@ -147,8 +149,16 @@ var defences = map[string]string{
 		"TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal " +
 		"TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid TestRevokedKeeperCannotAlterAcceptedToken " +
 		"TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper TestStoredCredentialEndsWithItsKeeper",
-	"K17": "TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
-	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
+	"K17": "TestDiallerIgnoresTheRefusalOfAReplacedNode " +
+		"TestDiallerDoesNotBelieveARevokedNode " +
+		"TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
+	"K18": "TestEndedKeyChangesNothing " +
+		"TestDiallerRefusesAStrangerAfterAReplacement " +
+		"TestNewRunnerKeepsTheIssuersOfAReplacedRootKey " +
+		"TestClientOfAReplacedRootKeyIsNotRecorded " +
+		"TestReplacedRootKeyCannotChangeAnIssuer " +
+		"TestReplacedRootKeyCannotHideItsSuccessor " +
+		"TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
 		"TestRootIsReplacedWhileAHostIsAway TestExpiredSuccessorIsRefused TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestAgentCanNeitherForgeNorWithdrawARevocation " +
 		"TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
@@ -273,7 +283,8 @@ var defences = map[string]string{
 		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentWithJSONInputHasSixFixedVariables " +
 		"TestHostileTextsReachAHandlerUnchangedOrNotAtAll TestHostileTextsStayInTheirVariablesOrAreRefused " +
 		"TestHostileTextsAreReadButNeverExecuted TestParsersRejectHostileNamesAndTags",
-	"C13": "TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
+	"C13": "TestHintOfAnotherHostIsItsSuggestion " +
+		"TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
 		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextCannotControlTheTerminal",
 	"C14": "TestHangingHandlerDelaysNoOtherHandler TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
 		"TestRepeatedFailuresAreNotRepeatedWarnings TestHandlerIsDegradedUntilARunEndsByItself " +
@@ -345,7 +356,8 @@ var defences = map[string]string{
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestShortPassphrasesAndBadWorkFactorsAreRefused " +
 		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryStateFileOfAnotherClusterIsRefusedByName " +
 		"TestFilesAreOrdinaryAgeFiles",
-	"L10": "TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
+	"L10": "TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled " +
+		"TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
 		"TestConnectionsAreBounded TestOnlyStaleSocketIsReplaced",
 	"L11": "TestEventIsRefusedWhenTheJournalCannotBeWritten TestFailedSaveChangesNothing " +
 		"TestShortWriteLeavesNothingBehind TestFullDiskKeepsTheWholeOldVersion " +

@@ -1,0 +1,97 @@
+package defences
+
+// endedKeyRemovals are the removals for unauthenticated peers, and for keys that have ended.
+var endedKeyRemovals = []removal{
+	{
+		id: "K18", effect: "an issuer may have the key of a root",
+		file: "pki/roots.go",
+		test: "TestReplacedRootKeyCannotHideItsSuccessor",
+		old:  "by.findRoot(issuer.SubjectKeyId) >= 0",
+		new:  "false",
+	},
+	{
+		id: "K18", effect: "a replaced root key may certify a known issuer again",
+		file: "pki/trust.go",
+		test: "TestReplacedRootKeyCannotChangeAnIssuer",
+		old:  "if t.roots.isRootKeyReplaced(cert.AuthorityKeyId) {",
+		new:  "if false {",
+	},
+	{
+		id: "K18", effect: "keepers record the clients of a replaced root key",
+		file: "internal/agent/netprocess/enrollments.go",
+		test: "TestClientOfAReplacedRootKeyIsNotRecorded",
+		old:  " && caller.Recheck() == nil",
+		new:  "",
+	},
+	{
+		id: "K18", effect: "the runner gets issuers before their identities",
+		file: "internal/agent/netprocess/runner_trust.go",
+		test: "TestNewRunnerKeepsTheIssuersOfAReplacedRootKey",
+		old:  "s.trust.Accepted(true)",
+		new:  "[]byte{}",
+	},
+	{
+		id: "K18", effect: "the dialler continues without a verified chain",
+		file: "secgossip/internal/transport/dial.go",
+		test: "TestDiallerRefusesAStrangerAfterAReplacement",
+		old:  "t.config.Now())\n\t\tif err != nil {\n\t\t\treturn err\n\t\t}\n\t\tpeer, standing",
+		new:  "t.config.Now())\nif err != nil { standing = func(time.Time) error { return err }; return nil }\npeer, standing",
+	},
+	{
+		id: "K17", effect: "the refusal of a revoked node counts",
+		file: "secgossip/internal/transport/refusal.go",
+		test: "TestDiallerDoesNotBelieveARevokedNode",
+		old:  "case standing != nil:",
+		new:  "case false:",
+	},
+	{
+		id: "K17", effect: "the refusal of a replaced node counts",
+		file: "secgossip/internal/transport/refusal.go",
+		test: "TestDiallerIgnoresTheRefusalOfAReplacedNode",
+		old:  "if standing == nil &&",
+		new:  "if false &&",
+	},
+	{
+		id: "N12", effect: "each panic of a handshake is logged",
+		file:    "internal/limit/slots/panic.go",
+		test:    "TestPanicInAHandshakeClosesOnlyThatConnection",
+		testDir: "internal/rpc",
+		old:     "l.once.Do(",
+		new:     "new(sync.Once).Do(",
+	},
+	{
+		id: "N22", effect: "unicast queries are answered",
+		file: "internal/agent/discover/responder.go",
+		test: "TestResponderAnswersOnlyItsGroupOnItsInterface",
+		old:  "destination.Equal(group) && ",
+		new:  "",
+	},
+	{
+		id: "N22", effect: "queries on any interface are answered",
+		file: "internal/agent/discover/responder.go",
+		test: "TestResponderAnswersOnlyItsGroupOnItsInterface",
+		old:  "index == r.iface.Index",
+		new:  "true",
+	},
+	{
+		id: "N22", effect: "repeated questions enlarge the answer",
+		file: "internal/agent/discover/responder.go",
+		test: "TestRepeatedQuestionIsAnsweredOnce",
+		old:  "dns.IsDuplicate(record, other)",
+		new:  "false",
+	},
+	{
+		id: "L10", effect: "each scrape makes the runner read its files",
+		file: "internal/agent/netprocess/runner_client.go",
+		test: "TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled",
+		old:  "interval = warningCheckInterval",
+		new:  "interval = -1",
+	},
+	{
+		id: "C13", effect: "a member's hint has no author",
+		file: "cmd/secgossip/internal/cluster/health.go",
+		test: "TestHintOfAnotherHostIsItsSuggestion",
+		old:  "Authors: p.GetNodes(),",
+		new:  "",
+	},
+}
