@@ -105,7 +105,7 @@ func (r *rootRevocation) signPlan(
 	ctx context.Context, sign func(homedir.Passphrase) (signed [][]byte, returned []string, err error),
 ) error {
 	for _, line := range r.plan {
-		if line.Action == "returns" {
+		if line.Action == rootplan.Returns {
 			r.e.warn("keeper {} returns with this plan, because {} has revoked it. "+
 				"To keep it out, stop before the passphrase, and run {}", term.SafeText(line.Name), r.req.GetName(),
 				problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))

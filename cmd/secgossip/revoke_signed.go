@@ -129,7 +129,7 @@ func isLineKnown(line rootplan.Line, former []*secgossipv1.Revocation, members [
 	}
 	if isRepeated := !line.Cutoff.IsZero(); isRepeated {
 		return slices.ContainsFunc(former, func(r *secgossipv1.Revocation) bool {
-			return hasSubject(r) && r.GetVerb() == line.Action && r.GetBefore().AsTime().Equal(line.Cutoff)
+			return hasSubject(r) && r.GetVerb() == string(line.Action) && r.GetBefore().AsTime().Equal(line.Cutoff)
 		})
 	}
 	isMember := func(m *secgossipv1.Member) bool { return m.GetName() == line.Name && m.GetPrincipalKey() == key }

@@ -36,7 +36,7 @@ func (e *env) showPlan(host *via.Host, lines []rootplan.Line) {
 		if line.IsVerified {
 			signature = "verified"
 		}
-		return []string{line.Action, line.Kind, term.SafeText(line.Name), key, signature}
+		return []string{string(line.Action), line.Kind, term.SafeText(line.Name), key, signature}
 	}))
 }
 

@@ -93,7 +93,7 @@ func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 
 // notBackedUp lists the paths that the walk of the home skips. Backup adds some of them separately.
 var notBackedUp = []string{
-	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock, fileStolenRoot,
+	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock, fileStolenRoot, fileEmergency,
 	fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
 	fileBundle, disk.ListName, path.Join("client", disk.ListName),
 }

@@ -58,6 +58,7 @@ const (
 	fileNextRootKey     = "ca/next.key.age"
 	fileRootCopies      = "ca/copies"
 	fileRootBorrowed    = "ca/borrowed"
+	fileEmergency       = "emergency"
 	fileStolenRoot      = "stolen-root"
 	fileUnlock          = "node/unlock.key"
 	fileNodeCert        = "node/node.crt"

@@ -82,7 +82,7 @@ func (p *Plan) Check() error {
 func (p *Plan) checkStolenNodeEnds() error {
 	name := p.theft.Name
 	isNamed := func(text string) bool { return strings.Split(text, "=")[0] == string(name) }
-	staysValid := func(line rootplan.Line) bool { return line.Action == "stays" && line.Name == string(name) }
+	staysValid := func(line rootplan.Line) bool { return line.Action == rootplan.Stays && line.Name == string(name) }
 	if slices.ContainsFunc(p.theft.Stay, isNamed) || !slices.ContainsFunc(p.Lines, staysValid) {
 		return nil
 	}

@@ -44,7 +44,7 @@ func (r *Remote) checkPlan(plan *Plan) error {
 			homedir.ErrTheft, r.Laptop.Destination, claimed, plan.Node), "name another member by --via")
 	}
 	for _, line := range plan.Lines {
-		if line.Action == "stays" && !line.IsVerified {
+		if line.Action == rootplan.Stays && !line.IsVerified {
 			return problem.New(fmt.Errorf("%w, because no signature of the cluster supports the node %s",
 				homedir.ErrTheft, term.SafeText(line.Name)),
 				"name another member by --via, or add --without {}", term.SafeText(line.Name))
@@ -62,7 +62,7 @@ func checkEndedKeys(lines []rootplan.Line) error {
 			continue
 		}
 		isHolder := func(other rootplan.Line) bool {
-			return other.Key == line.Key && (other.Action == "stays" || other.Kind == "root")
+			return other.Key == line.Key && (other.Action == rootplan.Stays || other.Kind == "root")
 		}
 		if i := slices.IndexFunc(lines, isHolder); i >= 0 {
 			return problem.New(fmt.Errorf("%w, because the records give %s the key of the %s %s", homedir.ErrTheft,

@@ -13,10 +13,10 @@ func TestListEndsNoKeyOfAnotherHolder(t *testing.T) {
 	remote, key := &Remote{Laptop: via.Laptop{Host: new(via.Host)}}, [32]byte{1}
 	eviction := rootplan.Line{Action: "evict", Kind: "node", Name: "a", Key: key}
 	for other, isRefused := range map[rootplan.Line]bool{
-		{Action: "ends", Kind: "root", Name: "demo", Key: key, IsVerified: true}:         true,
-		{Action: "stays", Kind: "keeper", Name: "b", Key: key, IsVerified: true}:         true,
-		{Action: "stays", Kind: "keeper", Name: "b", Key: [32]byte{2}, IsVerified: true}: false,
-		{Action: "ends", Kind: "node", Name: "a", Key: key}:                              false,
+		{Action: rootplan.Ends, Kind: "root", Name: "demo", Key: key, IsVerified: true}:         true,
+		{Action: rootplan.Stays, Kind: "keeper", Name: "b", Key: key, IsVerified: true}:         true,
+		{Action: rootplan.Stays, Kind: "keeper", Name: "b", Key: [32]byte{2}, IsVerified: true}: false,
+		{Action: rootplan.Ends, Kind: "node", Name: "a", Key: key}:                              false,
 	} {
 		err := remote.checkPlan(&Plan{Recovery: new(homedir.Recovery), Lines: []rootplan.Line{other, eviction}})
 		if (err != nil) != isRefused {
