@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -57,7 +58,7 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 		return err
 	}
 	signed := &link.SignedEvent{
-		Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced,
+		Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced, Position: private.Get(e),
 	}
 	if e.Size > 0 {
 		signed.Payload = e.Payload

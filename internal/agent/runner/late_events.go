@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/sequence"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -20,6 +21,9 @@ import (
 // An event is late if it arrives after a later event of the same name was passed to the handlers. Gossip cannot prevent
 // that, for example while the network is split. The runner skips a late event that allows coalescing. It runs any other
 // late event, and reports the run.
+//
+// The sequence of an origin decides between its own events. Times decide between different origins, and across a
+// restart of the origin or of this agent.
 
 const (
 	// concurrencyWindow is the time within which two events count as simultaneous, if they were both fired and both
@@ -31,6 +35,9 @@ const (
 
 	// maxOrderEntries limits the names and the ids that an eventOrder stores.
 	maxOrderEntries = maxStoredOutcomes
+
+	// maxSequences limits the sequences that an eventOrder stores for each name. The oldest sequence is removed first.
+	maxSequences = 16
 
 	// maxReportedLateRuns limits the late runs in a status report.
 	maxReportedLateRuns = 16
@@ -51,18 +58,37 @@ type eventOrder struct {
 
 // latestEvents holds the events of one name with the highest Lamport time and with the latest time of issue. They
 // differ if a client's clock is behind.
-type latestEvents struct{ byLTime, byClock arrival }
+type latestEvents struct {
+	byLTime, byClock arrival
+	positions        []sequence.Position // highest position of each sequence, oldest first
+}
+
+// hasLaterPosition reports whether an event that follows at in its sequence has arrived.
+func (l latestEvents) hasLaterPosition(at sequence.Position) bool {
+	i := slices.IndexFunc(l.positions, at.SharesSequence)
+	return i >= 0 && l.positions[i].Number > at.Number
+}
+
+// storePosition stores at as the highest position of its sequence.
+func (l *latestEvents) storePosition(at sequence.Position) {
+	others := slices.DeleteFunc(l.positions, at.SharesSequence)
+	l.positions = append(others[max(0, len(others)+1-maxSequences):], at)
+}
 
 // arrival describes an event that has arrived.
 type arrival struct {
 	ltime     uint64
 	issuedAt  time.Time
-	arrivedAt time.Time // zero after a restart
+	arrivedAt time.Time         // zero after a restart
+	position  sequence.Position // zero after a restart
 }
 
-// isAfter reports whether a makes e late. Clients reserve Lamport times in advance, so a lower time alone does not
-// prove an earlier event.
-func (a arrival) isAfter(e *rpcauth.Event, now time.Time) bool {
+// isAfter reports whether a makes e late, which has the position at. Clients reserve Lamport times in advance, so a
+// lower time alone does not prove an earlier event.
+func (a arrival) isAfter(e *rpcauth.Event, at sequence.Position, now time.Time) bool {
+	if a.position.SharesSequence(at) {
+		return a.position.Number > at.Number
+	}
 	lead := a.leadOver(e, now)
 	isSimultaneous := lead < concurrencyWindow && now.Sub(a.arrivedAt) < concurrencyWindow
 	return a.ltime > e.LTime && lead > 0 && (e.Coalesce || !isSimultaneous)
@@ -78,19 +104,25 @@ func (a arrival) leadOver(e *rpcauth.Event, now time.Time) time.Duration {
 }
 
 // addEvent records a new event, and reports whether it is late.
-func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
+func (o *eventOrder) addEvent(e *rpcauth.Event, at sequence.Position, now time.Time) (isLate bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	latest := o.latestByName[e.Name]
 	// A stored Lamport time in the future stems from a wrong clock. Replace it, or all new events would be late.
 	if latest.byLTime.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
-		latest = latestEvents{}
+		latest = latestEvents{positions: latest.positions}
 	}
-	if latest.byLTime.isAfter(e, now) || latest.byClock.isAfter(e, now) {
+	if latest.hasLaterPosition(at) {
 		o.markLateLocked(e.ID)
 		return true
 	}
-	arrived := arrival{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
+	latest.storePosition(at)
+	if latest.byLTime.isAfter(e, at, now) || latest.byClock.isAfter(e, at, now) {
+		o.storeLatestLocked(e.Name, latest) // the event may still run, so its position counts
+		o.markLateLocked(e.ID)
+		return true
+	}
+	arrived := arrival{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now, position: at}
 	if e.LTime >= latest.byLTime.ltime {
 		latest.byLTime = arrived
 	}
@@ -165,7 +197,7 @@ func (o *eventOrder) restore(all []storedOutcome) {
 		isLatest := s.ltime > o.latestByName[s.name].byLTime.ltime
 		if isLatest && (len(all) < maxStoredOutcomes || s.value.WaitingCount == 0) {
 			restored := arrival{ltime: s.ltime, issuedAt: time.UnixMilli(int64(s.ltime))}
-			o.storeLatestLocked(s.name, latestEvents{restored, restored})
+			o.storeLatestLocked(s.name, latestEvents{byLTime: restored, byClock: restored})
 		}
 	}
 }
@@ -182,7 +214,7 @@ func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
 // mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
 // coalescing. An event that coalescing has replaced counts as late. An event that is delivered again after a restart
 // is skipped if it already counts as not run, for any reason.
-func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bool {
+func (p *progress) mustSkip(e *rpcauth.Event, at sequence.Position, isReplaced bool, now time.Time) bool {
 	if o := p.outcomes.Lookup(e.ID); o != (outcome.Outcome{}) {
 		return o.DroppedCount > 0 && o.WaitingCount+o.Runs == 0
 	}
@@ -190,7 +222,7 @@ func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bo
 		p.order.markLate(e.ID)
 		return true
 	}
-	return p.order.addEvent(e, now) && e.Coalesce
+	return p.order.addEvent(e, at, now) && e.Coalesce
 }
 
 // skipEvent records that no handler runs for an event. An event that was dropped before keeps its outcome.

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/sequence"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -25,7 +26,7 @@ func deployAt(number int, issued time.Time, canCoalesce bool) *rpcauth.Event {
 // runDeploy records the arrival and a successful run of an event.
 func runDeploy(t *testing.T, p *progress, e *rpcauth.Event) {
 	t.Helper()
-	if p.mustSkip(e, false, time.Now()) {
+	if p.mustSkip(e, sequence.Position{}, false, time.Now()) {
 		t.Fatalf("event %s is skipped, want a run", e.IDText())
 	}
 	run := handler.Event{Kind: handler.KindUser, Name: e.Name, LTime: e.LTime, EventID: e.IDText(), Expires: e.Expires}
@@ -55,8 +56,8 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 		"after all clocks were ahead": {now, deployAt(2, now.Add(-time.Hour), true), -time.Hour, false},
 	} {
 		var order eventOrder
-		order.addEvent(deployAt(1, test.latest, false), now)
-		if got := order.addEvent(test.next, now.Add(test.delay)); got != test.isLate {
+		order.addEvent(deployAt(1, test.latest, false), sequence.Position{}, now)
+		if got := order.addEvent(test.next, sequence.Position{}, now.Add(test.delay)); got != test.isLate {
 			t.Errorf("%s: late is %t, want %t", name, got, test.isLate)
 		}
 	}
@@ -67,11 +68,43 @@ func TestClientWithASlowClockHidesNoLateEvent(t *testing.T) {
 	first, slow := deployAt(1, now, false), deployAt(2, now.Add(-time.Minute), false)
 	slow.LTime = first.LTime + 1
 	var order eventOrder
-	if order.addEvent(first, now) || order.addEvent(slow, now) {
+	if order.addEvent(first, sequence.Position{}, now) || order.addEvent(slow, sequence.Position{}, now) {
 		t.Error("got a late event among rising Lamport times, want none")
 	}
-	if !order.addEvent(deployAt(3, now.Add(-time.Minute/2), false), now) {
+	if !order.addEvent(deployAt(3, now.Add(-time.Minute/2), false), sequence.Position{}, now) {
 		t.Error("an event from before the first event is not late")
+	}
+}
+
+func TestSequenceOfAnOriginDecidesWhichEventIsLate(t *testing.T) {
+	type arrived struct {
+		at  sequence.Position
+		age time.Duration // by the client's clock, which also sets the Lamport time
+	}
+	first, second := sequence.Position{Number: 1}, sequence.Position{Number: 2}
+	otherNode, otherRun := sequence.Position{Node: 1, Number: 1}, sequence.Position{RunID: 1, Number: 1}
+	for name, test := range map[string]struct {
+		events     []arrived
+		isLastLate bool
+	}{
+		"a slow client overtakes":   {[]arrived{{second, time.Minute}, {first, 0}}, true},
+		"a slow client follows":     {[]arrived{{first, 0}, {second, time.Minute}}, false},
+		"another origin in between": {[]arrived{{second, time.Minute}, {otherNode, time.Second}, {first, 0}}, true},
+		"after a late event":        {[]arrived{{otherNode, time.Second}, {second, time.Minute}, {first, 0}}, true},
+		"one batch":                 {[]arrived{{first, 0}, {first, 0}}, false},
+		"later at another origin":   {[]arrived{{second, time.Minute}, {otherNode, 0}}, false},
+		"the origin has restarted":  {[]arrived{{second, time.Minute}, {otherRun, 0}}, false},
+		"earlier at another origin": {[]arrived{{otherNode, 0}, {second, time.Minute}}, true},
+	} {
+		var order eventOrder
+		var isLate bool
+		now := time.Now()
+		for i, e := range test.events {
+			isLate = order.addEvent(deployAt(i, now.Add(-e.age), true), e.at, now)
+		}
+		if isLate != test.isLastLate {
+			t.Errorf("%s: late is %t, want %t", name, isLate, test.isLastLate)
+		}
 	}
 }
 
@@ -140,16 +173,16 @@ func TestLateCoalescingEventIsSkippedAlsoIfItIsDeliveredAgain(t *testing.T) {
 func TestReplacedEventIsSkippedAlsoIfItIsDeliveredAgainAlone(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	p, replaced := storedProgress(path), deployAt(1, now, true)
-	if p.mustSkip(deployAt(2, now, false), true, now) {
+	if p.mustSkip(deployAt(2, now, false), sequence.Position{}, true, now) {
 		t.Error("an event that forbids coalescing is skipped, want a run")
 	}
-	if !p.mustSkip(replaced, true, now) {
+	if !p.mustSkip(replaced, sequence.Position{}, true, now) {
 		t.Fatal("the replaced event runs, want a skip")
 	}
 	skipped := eventNumber(1)
 	skipped.Name = replaced.Name
 	p.changeOutcome(skipped, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
-	if p, _ = restartProgress(t, path); !p.mustSkip(replaced, false, now) {
+	if p, _ = restartProgress(t, path); !p.mustSkip(replaced, sequence.Position{}, false, now) {
 		t.Error("after a restart the replaced event runs, want a skip")
 	}
 }
@@ -161,7 +194,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	p.noteDispatched(eventNumber(1), 1)
 	runDeploy(t, p, deployAt(2, now, true))
 
-	if p, _ = restartProgress(t, path); p.mustSkip(first, false, now) {
+	if p, _ = restartProgress(t, path); p.mustSkip(first, sequence.Position{}, false, now) {
 		t.Error("the event is skipped, want a run")
 	}
 }
@@ -170,7 +203,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 func TestDroppedEventIsSkippedIfItIsDeliveredAgain(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	storedProgress(path).changeOutcome(eventNumber(1), func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
-	if p, _ := restartProgress(t, path); !p.mustSkip(deployAt(1, now, false), false, now) {
+	if p, _ := restartProgress(t, path); !p.mustSkip(deployAt(1, now, false), sequence.Position{}, false, now) {
 		t.Error("after a restart the dropped event runs, want a skip")
 	}
 }
