@@ -52,7 +52,11 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 // WithFixForRoot adds a fix to err for the case that root finds a file of another user. If that user also
 // owns the folder, the fix suggests sudo -u first, because chown would lock out that user's agent or client.
 func WithFixForRoot(err error, path string, owner int) error {
-	if info, statErr := os.Stat(filepath.Dir(path)); statErr == nil {
+	folder := filepath.Dir(path)
+	if info, statErr := os.Stat(path); statErr == nil && info.IsDir() {
+		folder = path
+	}
+	if info, statErr := os.Stat(folder); statErr == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {
 			return problem.WithFix(err, "if that user needs the file, put {} before this command; otherwise {}",
 				problem.Here("sudo -u {1}", fmt.Sprint("#", owner)), problem.Here("chown 0 {1}", path))
