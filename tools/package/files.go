@@ -19,8 +19,9 @@ func readFile(path ...string) func() ([]byte, error) {
 
 // guides lists the patterns of the manual and its examples. They keep their paths, so that the links between them work.
 var guides = []string{
-	"README.md", "SECURITY.md", "LICENSE", "docs/*.md", "docs/*/*.md", "packaging/*.yaml", "packaging/*.service",
-	"packaging/*.mjs", "api/secgossip/v1/agent.proto", "examples/site/hosts", "examples/site/*/*/*",
+	"README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs/*.md", "docs/*/*.md",
+	"packaging/*.yaml", "packaging/*.service", "packaging/*.mjs", "api/secgossip/v1/agent.proto",
+	"examples/site/hosts", "examples/site/*/*/*",
 }
 
 // listFiles returns the files of a package except the man pages. Outside Windows, the paths are relative to /usr or

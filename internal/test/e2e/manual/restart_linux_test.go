@@ -24,7 +24,7 @@ func TestCurlFindsASlowServiceWithinTheHandlerTimeout(t *testing.T) {
 		missing.Skipf(t, "%v", err)
 	}
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/guides/restart.md")
+	page, err := os.ReadFile("../../../../docs/guides/handlers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
