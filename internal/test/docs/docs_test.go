@@ -302,7 +302,7 @@ func documents(t *testing.T) []string {
 	if err != nil || len(list) < 4 {
 		t.Fatalf("found %q (%v): this is not the folder of the documents", list, err)
 	}
-	return append(list, "index.md", "../README.md", "../SECURITY.md", "../CONTRIBUTING.md")
+	return append(list, "index.md", "../README.md", "../SECURITY.md", "../CONTRIBUTING.md", "../CHANGELOG.md")
 }
 
 func TestServicePageIsRightAboutTheUnit(t *testing.T) {

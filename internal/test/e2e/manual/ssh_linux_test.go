@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
-// newHostsWithSSH boots a laptop, and four hosts with a real sshd. The login deploy
+// newHostsWithSSH boots a laptop with the folder examples, and four hosts with a real sshd. The login deploy
 // may use sudo, and the login guest may not. Each host logs all input from ssh to its disk.
 func newHostsWithSSH(t *testing.T) hosts {
 	for _, path := range []string{"/usr/sbin/sshd", "/usr/bin/sudo"} {
@@ -18,6 +18,9 @@ func newHostsWithSSH(t *testing.T) hosts {
 		}
 	}
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4", "laptop")
+	if err := os.CopyFS(h["laptop"].Path("root/examples"), os.DirFS("../../../../examples")); err != nil {
+		t.Fatal(err)
+	}
 	key := h["laptop"].MustRun("sh", "-ec", `rm /usr/local/bin/ssh; cd; mkdir -p .ssh
 		printf 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n' > .ssh/config
 		ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub`)

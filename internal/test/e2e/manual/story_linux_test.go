@@ -24,7 +24,10 @@ func TestFiveGuidesAreOneStory(t *testing.T) {
 }
 
 func TestReadmeCreatesTheClusterLikeTheGuide(t *testing.T) {
-	if want := stepsOf(t, "docs/guides/getting-started.md")[0].script; !strings.Contains(readPage(t, "README.md"), want) {
-		t.Errorf("README.md lacks these lines:\n%s", want)
+	readme := readPage(t, "README.md")
+	for _, s := range stepsOf(t, "docs/guides/getting-started.md") {
+		if !strings.Contains(readme, s.script) {
+			t.Errorf("README.md lacks these lines:\n%s", s.script)
+		}
 	}
 }
