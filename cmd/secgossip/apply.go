@@ -185,6 +185,9 @@ func describeApplied(r site.Report, order site.Order) string {
 	if !r.HasAgent {
 		result += "; its agent does not run"
 	}
+	if r.IsAgentSilent {
+		result += "; its agent does not answer"
+	}
 	return result
 }
 

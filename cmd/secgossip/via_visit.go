@@ -71,7 +71,8 @@ func (e *env) visitMembers(c *hostChoice, known roster, visit visitFunc) (missin
 		}
 	}
 	if !isAnyDone {
-		return missing, problem.New(errors.New("all hosts were skipped"), "fix the causes above, and repeat the command")
+		return missing, problem.New(errors.New("all hosts were skipped"),
+			"fix the causes above, and repeat the command")
 	}
 	return missing, session.SilentNodesError(lists.Convert(missing, term.SafeText),
 		"the other hosts are done. Fix the causes above, and repeat the command")

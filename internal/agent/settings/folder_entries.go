@@ -51,7 +51,7 @@ func (s Settings) ListAdvice(files []FolderEntry) (advice []string) {
 	for _, entry := range s.values.itemsOf("handlers") {
 		for _, file := range files {
 			name := filepath.Base(file.Path)
-			if len(entry.items.itemsOf("on")) == 0 && mentionsProgram(entry.items.Text("run"), "handlers", name) {
+			if len(entry.items.itemsOf("on")) == 0 && MentionsProgram(entry.items.Text("run"), "handlers", name) {
 				advice = append(advice, fmt.Sprintf("%q runs for every event, because its entry has `run` and "+
 					"no `on`; replace `run` with `name: %s`, or add `on`", folderPrefix+name, name))
 			}

@@ -30,7 +30,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 			stem, _, _ := strings.Cut(name, ".")
 			switch {
 			case !entry.Type().IsRegular() || IsIgnoredName(name) || folder == "." && isConfig(name):
-			case isSettingsFile(name):
+			case IsSettingsFile(name):
 				if !isRead(dir) && !isRead(path) && containsSettings(path) {
 					files = append(files, UnusedFile{
 						Path: path, Filters: FiltersForAllNames(),

@@ -14,9 +14,9 @@ import (
 // settingsExtensions lists the extensions of settings files. They are matched case-insensitively.
 var settingsExtensions = []string{".yaml", ".yml", ".json"}
 
-// isSettingsFile reports whether a file with this name in a settings folder is read. Hidden files are not
+// IsSettingsFile reports whether a file with this name in a settings folder is read. Hidden files are not
 // read, because macOS creates ._x.yaml next to x.yaml.
-func isSettingsFile(name string) bool {
+func IsSettingsFile(name string) bool {
 	return !IsIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
 }
 
@@ -46,7 +46,7 @@ func MainConfigPath(home homedir.Home) string {
 	for _, entry := range slices.Backward(entries) {
 		name := entry.Name()
 		// A copy such as config.bak.yaml must not take the place of config.yml.
-		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() &&
+		if IsSettingsFile(name) && isConfig(name) && !entry.IsDir() &&
 			(chosen == home.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
 			chosen = filepath.Join(string(home), name)
 		}
@@ -107,7 +107,7 @@ func (f *Files) listUnread() (paths []string) {
 				continue
 			}
 			// An editor may append .txt. Such a file counts even if all its keys are misspelled.
-			if stem, isText := strings.CutSuffix(strings.ToLower(name), ".txt"); isText && isSettingsFile(stem) ||
+			if stem, isText := strings.CutSuffix(strings.ToLower(name), ".txt"); isText && IsSettingsFile(stem) ||
 				containsSettings(path) {
 				paths = append(paths, path)
 			}
@@ -119,7 +119,7 @@ func (f *Files) listUnread() (paths []string) {
 	}
 	for _, path := range f.paths {
 		if path != f.home.Config() {
-			look(path, func(name string) bool { return !isSettingsFile(name) })
+			look(path, func(name string) bool { return !IsSettingsFile(name) })
 		}
 	}
 	return paths
@@ -128,7 +128,7 @@ func (f *Files) listUnread() (paths []string) {
 // suggestName returns a name under which an ignored file in folder would be read.
 func (f *Files) suggestName(folder, name string) string {
 	name = strings.TrimSuffix(name, filepath.Ext(name))
-	if !isSettingsFile(name) {
+	if !IsSettingsFile(name) {
 		name += ".yaml"
 	}
 	if f.home != "" && folder == filepath.Clean(string(f.home)) {

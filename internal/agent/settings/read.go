@@ -133,7 +133,7 @@ func (f *Files) readAllFiles() (all []file, err error) {
 func filesIn(folder string) (files []string, err error) {
 	entries, err := os.ReadDir(folder)
 	for _, entry := range entries {
-		if !entry.IsDir() && isSettingsFile(entry.Name()) {
+		if !entry.IsDir() && IsSettingsFile(entry.Name()) {
 			files = append(files, filepath.Join(folder, entry.Name()))
 		}
 	}

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
-	"time"
+	"slices"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
-	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -20,6 +20,11 @@ type Order struct {
 	Prune    bool // remove the files of an earlier order that Files lacks
 	IsDryRun bool // compare and check, but change nothing
 	IsCheck  bool // the dry run only asks whether the host is up to date
+}
+
+// HasSettings reports whether the order has a file for config.d.
+func (o Order) HasSettings() bool {
+	return slices.ContainsFunc(o.Files, func(f File) bool { return path.Dir(f.Name) == folderSettings })
 }
 
 // Report describes the effect of an Order on one host.
@@ -34,6 +39,7 @@ type Report struct {
 	HasAgent    bool     // an agent runs with the home
 
 	IsInterrupted bool // a dry run has found the files of an interrupted Apply
+	IsAgentSilent bool // the agent runs, but does not answer
 }
 
 // IsUpToDate reports whether the host had exactly the files of the order.
@@ -41,9 +47,18 @@ func (r Report) IsUpToDate() bool {
 	return len(r.New)+len(r.Changed)+len(r.Removed)+len(r.OnlyOnHost) == 0 && !r.IsInterrupted
 }
 
+func (r *Report) addMistake(text string) {
+	if r.Mistakes != "" {
+		r.Mistakes += "\n"
+	}
+	r.Mistakes += text
+}
+
 // Agent is the agent of the home that Apply changes.
 type Agent interface {
 	IsRunning() bool
+	// ListDegraded returns why handlers do not work, by their titles. It returns an error if the agent does not answer.
+	ListDegraded() (map[string]string, error)
 	// Reload makes the agent read the files. It returns the changed settings that need a restart.
 	Reload() (restart []string, err error)
 	// AwaitHandlers returns an error unless the agent soon lists a working handler for each title.
@@ -90,52 +105,44 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 func lockOf(home string) homedir.Home { return homedir.Home(filepath.Join(home, "node")) }
 
 func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
-	changes, report, err := planChanges(s.home, order)
+	changes, report, err := planChanges(s.home, order, folders)
 	if err != nil {
 		return report, err
 	}
-	handlers, err := s.stageAndCheck(changes, &report)
-	if report.HasAgent = agent.IsRunning(); !report.HasAgent {
+	var degraded map[string]string
+	report.HasAgent = agent.IsRunning()
+	if report.HasAgent {
+		degraded, err = agent.ListDegraded()
+		report.IsAgentSilent = err != nil
+	}
+	if report.IsAgentSilent {
+		report.Notes = append(report.Notes, "its agent does not answer, so new settings need "+
+			"`systemctl restart secgossip` on that host")
+	}
+	titles, err := s.stageAndCheck(order, changes, degraded, &report)
+	if !report.HasAgent {
 		report.Restart = nil
 	}
-	if err != nil || report.Mistakes != "" || order.IsDryRun {
-		return report, errors.Join(err, s.undoChanges())
+	switch {
+	case err != nil || report.Mistakes != "" || order.IsDryRun:
+		err = errors.Join(err, s.undoChanges())
+	case report.IsAgentSilent:
+		err = s.commitSettings(order, changes, &report)
+	case agent.IsRunning(): // the agent may have started during the check
+		report.HasAgent = true
+		err = s.commitAndReload(changes, agent, titles, &report)
+	default:
+		report.HasAgent = false
+		err = s.commitOrRestore(changes, doNothing, doNothing, &report)
 	}
-	delayProgramsWithoutEntry(s.home, changes, handlers)
-	reload, verify := func() error { return nil }, func() error { return nil }
-	isReloaded := false
-	if report.HasAgent {
-		reload = func() (err error) {
-			isReloaded = true // even a failed reload may have applied a part
-			report.Restart, err = agent.Reload()
-			return err
-		}
-		verify = func() error { return agent.AwaitHandlers(lists.Convert(handlers, titleOf)) }
-	}
-	if report.Copies, err = keepCopies(s.home, changes); err == nil {
-		err = s.commitChanges(changes, reload, verify)
-	}
-	if err == nil {
-		_ = s.undoChanges() // only removes the folder, and the next call tries again
-		return report, nil
-	}
-	if undoErr := s.undoChanges(); undoErr != nil {
-		return report, problem.New(fmt.Errorf("%w; the former files are not restored: %w", err, undoErr),
-			"fix that, and repeat the command. The next start or reload of the agent also restores the files")
-	}
-	if report.Copies != "" {
-		_ = os.RemoveAll(report.Copies) // a further copy does no harm
-	}
-	if isReloaded {
-		if _, reloadErr := agent.Reload(); reloadErr != nil {
-			return report, problem.New(err, "the former files are restored, but the agent has not reloaded them; "+
-				"{} shows the cause", problem.Here("secgossip doctor"))
-		}
-	}
-	return report, problem.New(err, "the host has its former files; fix that, and repeat the command")
+	return report, err
 }
 
-func (s staging) stageAndCheck(changes []change, report *Report) ([]handler.Spec, error) {
+// stageAndCheck stages the changes, settles their phases, and adds the findings of all checks to the report. It returns
+// the titles of the handlers that must work afterwards.
+func (s staging) stageAndCheck(
+	order Order, changes []change, degraded map[string]string, report *Report,
+) (titles []string, _ error) {
 	if err := s.stageFiles(changes); err != nil {
 		return nil, err
 	}
@@ -143,39 +150,19 @@ func (s staging) stageAndCheck(changes []change, report *Report) ([]handler.Spec
 	if err != nil {
 		return nil, err
 	}
-	return checkView(s.home, view, report), nil
-}
-
-// keepCopies links the foreign files that the changes replace into a new folder. It returns that folder, or "".
-func keepCopies(home string, changes []change) (copies string, err error) {
-	for _, c := range changes {
-		if !c.isForeign {
-			continue
-		}
-		if copies == "" {
-			parent := filepath.Join(home, folderApplied)
-			if err := makeFolder(parent); err != nil {
-				return "", err
-			}
-			if copies, err = os.MkdirTemp(parent, time.Now().UTC().Format("replaced-20060102T150405Z-")); err != nil {
-				return "", err
-			}
-			if err := disk.SyncFolder(parent); err != nil {
-				return copies, err
-			}
-		}
-		target := filepath.Join(copies, c.Name)
-		if err := disk.MakeFolder(filepath.Dir(target)); err != nil {
-			return copies, err
-		}
-		if err := os.Link(filepath.Join(home, c.Name), target); err != nil {
-			return copies, err
-		}
-		if err := disk.SyncFolder(filepath.Dir(target)); err != nil {
-			return copies, err
-		}
+	c := comparison{home: s.home, view: view, changes: changes}
+	required := c.checkView(degraded, report)
+	if report.Mistakes != "" {
+		return nil, nil
 	}
-	return copies, nil
+	delayProgramsWithoutEntry(changes, required)
+	kept := report.OnlyOnHost
+	if report.IsAgentSilent { // the new settings will apply to the former programs
+		c.next = newSetup(c.next.settings, s.home)
+		kept = slices.Concat(kept, report.Removed)
+	}
+	c.checkSigners(order, kept, report)
+	return lists.Convert(required, c.titleOf), nil
 }
 
 // Recover restores the former files if a crash has interrupted Apply, and reports whether it found such a change. It

@@ -26,10 +26,14 @@ type fakeAgent struct {
 	reloads                int
 	titles                 []string
 	reloadErr, handlersErr error
+	degraded               map[string]string
+	listErr                error
 	onReload               func()
 }
 
 func (a *fakeAgent) IsRunning() bool { return !a.isStopped }
+
+func (a *fakeAgent) ListDegraded() (map[string]string, error) { return a.degraded, a.listErr }
 
 func (a *fakeAgent) Reload() ([]string, error) {
 	if a.onReload != nil {

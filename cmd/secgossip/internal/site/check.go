@@ -6,9 +6,9 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/settings"
@@ -61,69 +61,80 @@ func (s staging) buildView(changes []change) (view string, _ error) {
 	return view, nil
 }
 
-// checkView checks a view like `agent --check`, and adds its findings to the report. It returns the handlers that the
-// agent will have, with their programs in the home.
-func checkView(home, view string, report *Report) []handler.Spec {
-	outOfView := strings.NewReplacer(view, home).Replace
-	formerValues, _ := settings.NewFiles(homedir.Home(home), nil).Read() // the changes may correct a mistake
-	former, _ := formerValues.Parse()
-	former, _ = former.WithFolderHandlers(settings.ListFolder(homedir.Home(home)))
+// setup holds the settings and the programs of a home or a view.
+type setup struct {
+	settings settings.Settings // without the handlers of the folder
+	programs []settings.FolderEntry
+	handlers []handler.Spec        // of the settings and of the folder
+	skipped  []settings.UnusedFile // programs that do not run
+}
 
-	files, programs := settings.NewFiles(homedir.Home(view), nil), settings.ListFolder(homedir.Home(view))
+func newSetup(chosen settings.Settings, folder string) setup {
+	programs := settings.ListFolder(homedir.Home(folder))
+	all, skipped := chosen.WithFolderHandlers(programs)
+	return setup{chosen, programs, all.Handlers, skipped}
+}
+
+// comparison holds a home before and after some changes. The paths in next lead into the view.
+type comparison struct {
+	home, view   string
+	changes      []change
+	former, next setup
+}
+
+// outOfView replaces each path into the view with the path into the home.
+func (c comparison) outOfView(text string) string { return strings.ReplaceAll(text, c.view, c.home) }
+
+// titleOf returns the name under which the agent lists a former or next handler.
+func (c comparison) titleOf(spec handler.Spec) string {
+	return c.outOfView(handler.Stats{Spec: spec}.Title())
+}
+
+// checkView reads the home and the view, checks the view like `agent --check`, and adds its findings to the report. It
+// returns the handlers that must work afterwards. degraded is the result of Agent.ListDegraded.
+func (c *comparison) checkView(degraded map[string]string, report *Report) (required []handler.Spec) {
+	formerValues, _ := settings.NewFiles(homedir.Home(c.home), nil).Read() // the changes may correct a mistake
+	former, _ := formerValues.Parse()
+	c.former = newSetup(former, c.home)
+
+	files := settings.NewFiles(homedir.Home(c.view), nil)
 	values, badFile := files.Read()
 	next, badValues := values.Parse()
 	if _, isPartial := errors.AsType[*settings.Mistakes](badFile); badFile != nil && !isPartial {
-		report.Mistakes = outOfView(badFile.Error())
+		report.addMistake(c.outOfView(badFile.Error()))
 		return nil
 	}
-	found := agent.FindStagedProblems(homedir.Home(home), next, programs, errors.Join(
-		badFile, files.CheckMisnamedFiles(), values.CheckFilters(), badValues, next.CheckFolderEntries(programs)))
+	c.next = newSetup(next, c.view)
+	found := agent.FindStagedProblems(homedir.Home(c.home), next, c.next.programs, errors.Join(badFile,
+		files.CheckMisnamedFiles(), values.CheckFilters(), badValues, next.CheckFolderEntries(c.next.programs)))
 	if next.Unlock == former.Unlock && next.StateDir == former.StateDir && next.Keyring == former.Keyring {
 		found.Home = nil // the secret that unlocks the keys may exist only inside the service
+	}
+	required = c.excuseBrokenHandlers(degraded, found.Handlers != nil, report)
+	if found.Handlers != nil && len(required) < len(c.next.handlers) {
+		found.SignerWarnings, found.Handlers = c.next.testHandlers(c.home, required...)
 	}
 	mistakes := errors.Join(found.Settings, found.Limits, next.AddFileAndLine(found.Addresses), found.Home,
 		next.AddFileAndLine(found.Handlers))
 	if mistakes != nil {
-		report.Mistakes = outOfView(mistakes.Error())
+		report.addMistake(c.outOfView(mistakes.Error()))
 		return nil
 	}
+	report.Notes = append(report.Notes, c.listNotes(found.SignerWarnings)...)
+	report.Restart = next.KeysNeedingRestart(former)
+	return required
+}
 
-	notes := next.ListAdvice(programs)
-	next, skipped := next.WithFolderHandlers(programs)
-	for _, file := range skipped {
+// listNotes returns the warnings about a valid view.
+func (c comparison) listNotes(signerWarnings []error) []string {
+	notes := c.next.settings.ListAdvice(c.next.programs)
+	for _, file := range c.next.skipped {
 		if !file.MayBeIntended {
 			notes = append(notes, file.String())
 		}
 	}
-	for _, warning := range found.SignerWarnings {
+	for _, warning := range signerWarnings {
 		notes = append(notes, fmt.Sprintf("signers: %v; %s", warning, problem.FixOf(warning)))
 	}
-	for _, note := range notes {
-		report.Notes = append(report.Notes, outOfView(note))
-	}
-	report.Restart = next.KeysNeedingRestart(former)
-	for i, spec := range next.Handlers {
-		next.Handlers[i].Program = outOfView(spec.Program)
-	}
-	reportLostSigners(former.Handlers, next.Handlers, report)
-	return next.Handlers
+	return lists.Convert(notes, c.outOfView)
 }
-
-// reportLostSigners adds the handlers that lose the setting signers, or whose file of signers is missing.
-func reportLostSigners(former, next []handler.Spec, report *Report) {
-	for _, spec := range next {
-		wasProtected := slices.ContainsFunc(former, func(f handler.Spec) bool {
-			return f.Settings.Signers != "" && (f.Program == spec.Program || titleOf(f) == titleOf(spec))
-		})
-		if spec.Settings.Signers == "" {
-			if wasProtected {
-				report.LostSigners = append(report.LostSigners, titleOf(spec))
-			}
-		} else if _, err := os.Stat(spec.Settings.Signers); err != nil {
-			report.Notes = append(report.Notes,
-				fmt.Sprintf("%q refuses every client, because its file of signers is missing", titleOf(spec)))
-		}
-	}
-}
-
-func titleOf(spec handler.Spec) string { return handler.Stats{Spec: spec}.Title() }

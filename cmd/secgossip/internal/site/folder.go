@@ -1,5 +1,5 @@
 // Package site copies a site to the home of a host. A site is a folder on the laptop with handlers, settings and files
-// of signers. The laptop calls [ReadFolder], and the host calls [Apply].
+// of signers. The laptop calls [ReadFolder], and the host calls [Apply]. A [HostsFile] gives each host several folders.
 //
 // The package keeps these files in the home:
 //
@@ -46,7 +46,7 @@ type File struct {
 	Content []byte
 }
 
-// ReadFolder returns the files of a site, and a note for each entry that it skips. It follows links.
+// ReadFolder returns the files of a site, with notes about skipped and doubtful files. It follows links.
 func ReadFolder(root string) (files []File, notes []string, err error) {
 	top, err := os.ReadDir(root)
 	if err != nil {
@@ -67,6 +67,9 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 			return nil, nil, err
 		}
 		for _, entry := range entries {
+			if slices.Contains(customaryNames, entry.Name()) {
+				continue
+			}
 			name := path.Join(folder.Name(), entry.Name())
 			content, reason, err := readEntry(filepath.Join(root, name))
 			if err != nil {
@@ -85,7 +88,7 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 	if !hasFolder {
 		return nil, nil, fmt.Errorf("%q has none of %s; name the folder above them", root, folderList)
 	}
-	return files, notes, checkFiles(files)
+	return files, append(notes, listFileNotes(files)...), checkFiles(files)
 }
 
 const folderList = "the folders handlers, config.d and signers"

@@ -41,7 +41,8 @@ func filesOf(pairs ...string) (files []File) {
 func TestFolderFollowsLinksAndNamesEachSkippedFile(t *testing.T) {
 	root := t.TempDir()
 	writeFiles(t, root, "handlers/greet", script, "handlers/greet~", "", "handlers/.greet.swp", "", "handlers/lib/a", "",
-		"config.d/a.yaml", "tag: {a: b}\r\n", "config.d/a.yaml.bak", "", "config.yaml", "", ".git/HEAD", "")
+		"config.d/a.yaml", "tag: {a: b}\r\n", "config.d/a.yaml.bak", "", "config.yaml", "", ".git/HEAD", "",
+		"handlers/.gitkeep", "", "config.d/.DS_Store", "", "handlers/README.md", "", "README.md", "")
 	if err := os.Symlink("greet", filepath.Join(root, "handlers/hello")); err != nil {
 		t.Skip(err) // Windows needs a privilege
 	}

@@ -29,7 +29,7 @@ func (f HostsFile) ReadFolders() (_ Contents, notes []string, _ error) {
 			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
 		}
 	}
-	return contents, notes, nil
+	return contents, append(notes, contents.describeUnevenSigners(f.Hosts)...), nil
 }
 
 // ListFiles returns the files in all folders of a host.

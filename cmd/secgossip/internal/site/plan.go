@@ -51,7 +51,8 @@ type change struct {
 }
 
 // planChanges compares the files of an order with the home. It returns the changes in the order of their phases.
-func planChanges(home string, order Order) (changes []change, report Report, err error) {
+// It changes only the folders in scope.
+func planChanges(home string, order Order, scope []string) (changes []change, report Report, err error) {
 	var written map[string]string
 	former, _ := os.ReadFile(filepath.Join(home, fileRecord))
 	_ = json.Unmarshal(former, &written) // without a record, Apply keeps a copy of each file and removes none
@@ -70,7 +71,7 @@ func planChanges(home string, order Order) (changes []change, report Report, err
 		}
 		isOwn := sum != "" && sum == written[name]
 		isOrdered := slices.ContainsFunc(order.Files, func(f File) bool { return f.Name == name })
-		if isOwn && !isOrdered && order.Prune {
+		if isOwn && !isOrdered && order.Prune && slices.Contains(scope, path.Dir(name)) {
 			changes = append(changes, change{Name: name, HadFile: true, phase: removalPhases[path.Dir(name)]})
 			report.Removed = append(report.Removed, name)
 			continue
@@ -87,7 +88,7 @@ func planChanges(home string, order Order) (changes []change, report Report, err
 		if err != nil {
 			return nil, report, err
 		}
-		if !isNeeded {
+		if !isNeeded || !slices.Contains(scope, path.Dir(f.Name)) {
 			continue
 		}
 		if c.HadFile {
@@ -141,9 +142,9 @@ func planFile(home string, f File) (_ change, isNeeded bool, _ error) {
 }
 
 // delayProgramsWithoutEntry moves each new program that the reload does not need to phaseAfterReload.
-func delayProgramsWithoutEntry(home string, changes []change, handlers []handler.Spec) {
+func delayProgramsWithoutEntry(changes []change, handlers []handler.Spec) {
 	for n, c := range changes {
-		lacksEntry := func(h handler.Spec) bool { return h.LacksEntry && h.Program == filepath.Join(home, c.Name) }
+		lacksEntry := func(h handler.Spec) bool { return h.LacksEntry && h.Name == c.Name }
 		if !c.HadFile && slices.ContainsFunc(handlers, lacksEntry) {
 			changes[n].phase = phaseAfterReload
 		}

@@ -47,7 +47,7 @@ func stageEachKind(t *testing.T) (staging, []change, map[string]string) {
 	must(t, os.Symlink("missing", filepath.Join(s.home, "handlers/link")))
 	before := readTree(t, s.home)
 	changes, _, err := planChanges(s.home, Order{Prune: true, Files: filesOf("handlers/changed", script+"#", "handlers/link", script,
-		"handlers/new", script, "config.d/changed.yaml", "#", "signers/new", "")})
+		"handlers/new", script, "config.d/changed.yaml", "#", "signers/new", "")}, folders)
 	must(t, err)
 	must(t, s.stageFiles(changes))
 	return s, changes, before
@@ -131,4 +131,19 @@ func TestReloadDoesNotUndoARunningApply(t *testing.T) {
 		}
 		return err
 	}, succeed))
+}
+
+func TestDryRunLeavesAnInterruptedApply(t *testing.T) {
+	s := staging{home: newHome(t), rename: os.Rename}
+	order := Order{Files: filesOf("signers/a", "1"), IsDryRun: true}
+	changes, _, err := planChanges(s.home, order, folders)
+	must(t, err)
+	must(t, s.stageFiles(changes))
+	_ = s.commitChanges(changes, succeed, func() error { return errCrash })
+	before := readTree(t, s.home)
+	if got, err := Apply(homedir.Home(s.home), order, new(fakeAgent)); err != nil || got.Mistakes != "" || got.IsUpToDate() {
+		t.Errorf("got %+v (%v), want a host that is not up to date", got, err)
+	}
+	expectTree(t, s.home, before)
+	expectReport(t, s.home, Order{Files: order.Files}, Report{New: []string{"signers/a"}})
 }

@@ -47,6 +47,9 @@ func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error)
 }
 
 func (s *Server) applyFiles(ctx context.Context, order site.Order) (*site.Report, error) {
+	if err := checkAgentReadsSettings(ctx, s.Home, order); err != nil {
+		return nil, err
+	}
 	// The end of the login must not interrupt the renames.
 	_, stop := signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -73,6 +76,17 @@ func (a localAgent) IsRunning() bool {
 	return a.home.LockedBy() != "" || client.CheckSocket(a.session.Addr) == nil
 }
 
+func (a localAgent) ListDegraded() (degraded map[string]string, err error) {
+	ctx, cancel := context.WithTimeout(a.ctx, handlersTimeout)
+	defer cancel()
+	for { // an agent that has just started answers soon
+		degraded, err = a.listHandlers()
+		if err == nil || !retry.Sleep(ctx, cluster.WaitPollInterval) {
+			return degraded, err
+		}
+	}
+}
+
 func (a localAgent) Reload() ([]string, error) {
 	got, err := rpc.CallWithTimeout(a.ctx, reloadTimeout, a.session.Reload, new(secgossipv1.ReloadRequest))
 	if err != nil {
@@ -93,22 +107,31 @@ func (a localAgent) AwaitHandlers(titles []string) error {
 }
 
 func (a localAgent) checkHandlers(titles []string) error {
-	got, err := rpc.CallWithTimeout(a.ctx, handlersTimeout, a.session.ListHandlers,
-		new(secgossipv1.ListHandlersRequest))
+	degraded, err := a.listHandlers()
 	if err != nil {
-		return a.session.ExplainCallError(err)
+		return err
 	}
-	listed := make(map[string]*secgossipv1.Handler)
-	for _, h := range got.GetHandlers() {
-		listed[h.GetName()] = h
-	}
-	for _, title := range titles[:min(len(titles), link.MaxHandlers)] {
-		switch h := listed[link.TruncateText(title, link.MaxText)]; {
-		case h == nil:
+	for _, title := range titles {
+		switch reason, isListed := degraded[link.TruncateText(title, link.MaxText)]; {
+		case !isListed && len(degraded) < link.MaxHandlers:
 			return fmt.Errorf("the reloaded agent does not list the handler %q; check its --config-file", title)
-		case h.GetDegraded() != "":
-			return fmt.Errorf("the handler %q cannot run: %s", title, h.GetDegraded())
+		case reason != "":
+			return fmt.Errorf("the handler %q cannot run: %s", title, reason)
 		}
 	}
 	return nil
+}
+
+// listHandlers returns why each handler does not work, by its title. The reason is empty for a working handler.
+func (a localAgent) listHandlers() (map[string]string, error) {
+	got, err := rpc.CallWithTimeout(a.ctx, handlersTimeout, a.session.ListHandlers,
+		new(secgossipv1.ListHandlersRequest))
+	if err != nil {
+		return nil, a.session.ExplainCallError(err)
+	}
+	degraded := make(map[string]string)
+	for _, h := range got.GetHandlers() {
+		degraded[h.GetName()] = h.GetDegraded()
+	}
+	return degraded, nil
 }

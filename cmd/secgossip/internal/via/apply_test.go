@@ -45,3 +45,19 @@ func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentWithOtherSettingsIsRecognized(t *testing.T) {
+	for line, want := range map[string]bool{
+		"":                                      true,
+		"secgossip agent --tag config-dir=a":    true,
+		"secgossip agent -config-dir /etc/serf": false,
+		"secgossip agent --config-file=/srv/home/config.yaml":                   false,
+		"secgossip agent -config-dir /etc/serf -config-dir /srv/home/config.d/": true,
+		"secgossip agent --config-dir=home/config.d":                            true,
+		"/usr/bin/serf agent -config-dir /etc/serf":                             true,
+	} {
+		if got := isFolderRead("/srv/home/config.d", strings.Fields(line), "/srv"); got != want {
+			t.Errorf("%q: got %t, want %t", line, got, want)
+		}
+	}
+}

@@ -3,10 +3,12 @@ package via
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,5 +117,24 @@ func TestAliasGivesItsAddress(t *testing.T) {
 	defer host.Close()
 	if got := host.PublicIP().String(); got != "203.0.113.7" {
 		t.Errorf("got %s, want 203.0.113.7", got)
+	}
+}
+
+func TestPrintedCommandIsNoPromptOfSudo(t *testing.T) {
+	dialog := sudoDialog{host: &Host{endSSH: func() {}}, prompter: &prompt.Prompter{Stderr: io.Discard}}
+	fmt.Fprintf(&dialog, "debug1: Sending command: %s [0]\n", shellCommand)
+	if dialog.err != nil {
+		t.Errorf("got %v, want no question for a password", dialog.err)
+	}
+}
+
+func TestSSHGetsTheTimeoutAndForwardsNoCredential(t *testing.T) {
+	installPrograms(t, map[string]string{"ssh": `echo "$@" >&2; exit 255`})
+	var shown strings.Builder
+	_, err := OpenShell(t.Context(), Login{"web", time.Millisecond}, &prompt.Prompter{Stderr: &shown})
+	for _, want := range []string{"-a", "-k", "ConnectTimeout=1"} {
+		if !errors.Is(err, ErrNoLogin) || !slices.Contains(strings.Fields(shown.String()), want) {
+			t.Errorf("got %v and the arguments %s, want a failed login with %s", err, &shown, want)
+		}
 	}
 }

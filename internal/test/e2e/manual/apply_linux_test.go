@@ -83,8 +83,11 @@ func TestApplySurvivesFaultsInEachStep(t *testing.T) {
 		return withSSH(`echo $$ > ssh.pid; exec /usr/bin/ssh "$@"`) + " & timeout 60 sh -c 'until " + condition +
 			"; do :; done'; kill -9 $(cat ssh.pid); wait $!"
 	}
-	signalAgent := func(signal string) {
-		web1.MustRun("systemctl", "kill", "--kill-whom=main", "--signal="+signal, "secgossip")
+	// The staging begins after the agent's first answer, and well before the end of the reload.
+	stopAgentInCheck := func() {
+		pid := web1.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip")
+		web1.MustRun("systemd-run", "--service-type=exec", "timeout", "60", "sh", "-c",
+			"until test -e /etc/secgossip/staging.tmp-apply; do :; done; kill -STOP "+pid)
 	}
 
 	h.writeGreet("2")
@@ -95,13 +98,13 @@ func TestApplySurvivesFaultsInEachStep(t *testing.T) {
 
 	// A stopped agent holds the host in the reload, between the renames.
 	h.writeGreet("3")
-	signalAgent("STOP")
+	stopAgentInCheck()
 	h.onLaptop(1, breakAt("grep -qs 3min "+home+"config.d/greet.yaml"), "ended early")
 	h.onLaptop(1, applyToFirst, "another apply")
-	signalAgent("CONT")
+	web1.MustRun("systemctl", "kill", "--kill-whom=main", "--signal=CONT", "secgossip")
 	h.awaitGreet("3")
 	h.writeGreet("4")
-	signalAgent("STOP")
+	stopAgentInCheck()
 	h.onLaptop(1, breakAt("grep -qs 4min "+home+"config.d/greet.yaml"), "ended early")
 	web1.CutPower()
 	web1.Boot()

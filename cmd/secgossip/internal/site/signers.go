@@ -1,0 +1,80 @@
+package site
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+)
+
+// checkSigners reports the handlers that lose the setting signers. It refuses a prune that would leave a protected
+// program on the host without an entry. kept lists the files that stay on the host although the order lacks them.
+func (c comparison) checkSigners(order Order, kept []string, report *Report) {
+	for _, spec := range c.next.handlers {
+		if spec.Settings.Signers != "" {
+			if _, err := os.Stat(spec.Settings.Signers); err != nil {
+				report.Notes = append(report.Notes,
+					fmt.Sprintf("%q refuses every client, because its file of signers is missing", c.titleOf(spec)))
+			}
+			continue
+		}
+		if !c.wasProtected(spec) {
+			continue
+		}
+		report.LostSigners = append(report.LostSigners, c.titleOf(spec))
+		// The name of a handler without an entry is the name of its file.
+		if order.Prune && !order.IsCheck && spec.LacksEntry && slices.Contains(kept, spec.Name) {
+			report.addMistake(fmt.Sprintf("--prune would leave a program without its signers; "+
+				"first remove %q on the host", filepath.Join(c.home, spec.Name)))
+		}
+	}
+}
+
+// wasProtected reports whether a next handler, or its program, had signers.
+func (c comparison) wasProtected(spec handler.Spec) bool {
+	line := c.outOfView(spec.Program)
+	for _, former := range c.former.handlers {
+		if former.Settings.Signers == "" {
+			continue
+		}
+		if former.Program == line || c.titleOf(former) == c.titleOf(spec) {
+			return true
+		}
+		// Two entries may use one program on purpose, such as /bin/sh.
+		if c.hasSameProgram(former, line) && (spec.LacksEntry || !c.staysProtected(former)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasSameProgram reports whether a command line starts a program of a former handler, perhaps with other arguments.
+func (c comparison) hasSameProgram(former handler.Spec, line string) bool {
+	program, _, _ := strings.Cut(line, " ")
+	if filepath.IsAbs(program) && slices.Contains(strings.Fields(former.Program), program) {
+		return true
+	}
+	// A program of the folder may also follow another command, or have a quoted or relative path.
+	return slices.ContainsFunc(c.former.programs, func(entry settings.FolderEntry) bool {
+		name := filepath.Base(entry.Path)
+		return strings.Contains(line, name) && // is faster than the exact tests
+			settings.MentionsProgram(line, folderHandlers, name) && usesProgram(former, name)
+	})
+}
+
+func (c comparison) staysProtected(former handler.Spec) bool {
+	return slices.ContainsFunc(c.next.handlers, func(spec handler.Spec) bool {
+		return spec.Settings.Signers != "" && c.outOfView(spec.Program) == former.Program
+	})
+}
+
+// usesProgram reports whether a handler or its actions name this program of the folder of handlers.
+func usesProgram(spec handler.Spec, name string) bool {
+	lines := append(slices.Collect(maps.Values(spec.Settings.Actions)), spec.Program)
+	return settings.MentionsProgram(strings.Join(lines, " "), folderHandlers, name)
+}

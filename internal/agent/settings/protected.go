@@ -1,0 +1,29 @@
+package settings
+
+import (
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/parse/textfile"
+)
+
+// ListProtectedPrograms returns the programs of the folder of handlers to which a settings file gives signers. It does
+// not inspect this machine, so a laptop can call it. It ignores mistakes, which the check of a host reports.
+func ListProtectedPrograms(fileName string, content []byte, programs []string) (protected []string) {
+	text, _ := textfile.Decode(content)
+	values, _ := decodeFile(fileName, text)
+	for _, entry := range values.itemsOf("handlers") {
+		if entry.items.Text("signers") == "" {
+			continue
+		}
+		command := entry.items.Text("run")
+		if command == "" {
+			command = folderPrefix + strings.TrimPrefix(entry.items.Text("name"), folderPrefix)
+		}
+		for _, program := range programs {
+			if MentionsProgram(command, "handlers", program) {
+				protected = append(protected, program)
+			}
+		}
+	}
+	return protected
+}
