@@ -1,12 +1,50 @@
 package manual
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
 
+const deployPage = "docs/guides/deploy.md"
+
+// firstHosts are the hosts of the manual's first cluster.
+var firstHosts = []string{"web-1", "web-2", "web-3"}
+
+// writeHostsFile writes a file of hosts on web-1, which gives folders to the targets and leaves other members alone.
+func (h hosts) writeHostsFile(folders string, targets ...string) {
+	text := "* -\n"
+	for _, name := range targets {
+		text += fmt.Sprintf("%s root@%s %s\n", name, addresses[name], folders)
+	}
+	h["web-1"].Write("root/site/hosts", text, 0o644)
+}
+
+// runDeployGuide runs sections of the guide for some hosts. web-1 has the administrator's client, so it runs the
+// commands of the laptop.
+func (h hosts) runDeployGuide(t *testing.T, targets []string, sections ...string) {
+	h.writeHostsFile("app", targets...)
+	for _, section := range sections {
+		steps := slices.DeleteFunc(stepsOf(t, deployPage), func(s step) bool { return s.section != section })
+		if len(steps) == 0 {
+			t.Fatalf("%s has no commands in a section %q", deployPage, section)
+		}
+		for _, s := range steps {
+			s.script = strings.ReplaceAll(s.script, "https://releases.example.org", "http://"+addresses["web-3"]+":8080")
+			if s.hosts[0] == "laptop" {
+				h.runStep(t, deployPage, s, "web-1")
+				continue
+			}
+			for _, name := range targets {
+				h.runStep(t, deployPage, s, name)
+			}
+		}
+	}
+}
+
 func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
-	const cluster, page = "docs/guides/first-host.md", "docs/guides/deploy.md"
+	const cluster = "docs/guides/first-host.md"
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h.runSections(t, cluster, nil, "Create the cluster")
 	h["web-3"].MustRun("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
@@ -16,15 +54,7 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 		out, err := h["web-1"].Run("curl", "-fsS", site)
 		return out, err == nil
 	})
-	for _, s := range stepsOf(t, page) {
-		if s.section != "Download in the handler" {
-			continue
-		}
-		s.script = strings.ReplaceAll(s.script, "https://releases.example.org", site)
-		for _, name := range s.hosts {
-			h.runStep(t, page, s, name)
-		}
-	}
+	h.runDeployGuide(t, firstHosts, "Set up each host", "Download in the handler")
 	h["web-1"].MustRun("secgossip", "set", "--wait", "deploy", "v1.2.3")
 	h.runSections(t, cluster, nil, "Put the root key away")
 	for name, m := range h {
@@ -49,7 +79,7 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 	loseDisk(h["web-1"])
 	h["web-1"].MustRun("rm", "/srv/app/index.html")
 	out := h["web-1"].MustRun("sh", "-c", "cd; secgossip restore web-1.backup --passphrase-file root.pass")
-	for _, want := range []string{"set:deploy", "systemctl enable --now secgossip"} {
+	for _, want := range []string{"handlers/deploy", "systemctl enable --now secgossip"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("restore printed %q, want %q in it", out, want)
 		}

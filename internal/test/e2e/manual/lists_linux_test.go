@@ -23,7 +23,7 @@ func newListHost(t *testing.T) *machine.Machine {
 func readAction(t *testing.T, name string) string {
 	t.Helper()
 	var settings struct{ Actions map[string]string }
-	if err := yaml.Unmarshal([]byte(blockAfter(t, "`/etc/secgossip/config.d/"+name+".yaml`")), &settings); err != nil {
+	if err := yaml.Unmarshal([]byte(blockAfter(t, recipePath(name))), &settings); err != nil {
 		t.Fatal(err)
 	}
 	if settings.Actions[name] == "" {
@@ -53,7 +53,7 @@ func TestHostsRecipeKeepsTheLinesOfOtherSoftware(t *testing.T) {
 	m := newListHost(t)
 	const others = "127.0.0.1 localhost\n192.0.2.9 database # {name}\n"
 	m.Write("etc/hosts", "192.0.2.1 former.cluster.internal # secgossip\n"+others, 0o644)
-	m.MustRun("sh", "-c", readAction(t, "hosts"))
+	m.MustRun("sh", "-c", readAction(t, "names"))
 	want := others + addresses["web-1"] + " web-1.cluster.internal # secgossip"
 	if got := m.MustRun("cat", "/etc/hosts"); got != want {
 		t.Errorf("/etc/hosts is %q, want %q", got, want)

@@ -29,9 +29,7 @@ systemd-run --unit=mail --service-type=forking postfix start`)
 	m.MustRun("sh", "-c", "secgossip invite web-2 >/mnt/invitation")
 	h["web-2"].MustRun("sh", "-c", "secgossip enroll --start --advertise "+addresses["web-2"]+" </mnt/invitation")
 	h.awaitMembers("web-1", "web-1", "web-2")
-	const path = "/etc/secgossip/config.d/mail.yaml"
-	m.Write(path[1:], blockAfter(t, "`"+path+"`"), 0o644)
-	m.MustRun("systemctl", "reload", "secgossip")
+	h.applyRecipes(t, "mail")
 
 	h["web-2"].CutPower()
 	m.Await("the mail about web-2", func() (string, bool) {

@@ -28,7 +28,8 @@ var addresses = map[string]string{
 
 // fakePrograms holds replacements for scp and ssh. scp copies between the folders of the hosts, which every
 // host sees in /mnt. ssh sends one line with the command, and one line with its standard input in base64. The
-// last line of the response holds the exit code.
+// last line of the response holds the exit code. For `apply`, ssh sends "-" as the input, and then passes lines in both
+// directions until an empty line.
 var fakePrograms = map[string]string{
 	"scp": `#!/bin/sh
 # scp -rp FROM TO
@@ -36,7 +37,16 @@ there() { case $1 in root@*:/*) echo "/mnt/$(expr "$1" : 'root@\(.*\):')${1#*:}"
 exec cp -rp "$(there "$2")" "$(there "$3")"
 `,
 	"ssh": `#!/bin/bash
-# ssh root@ADDRESS COMMAND...
+# ssh root@ADDRESS COMMAND..., or ssh OPTION... root@ADDRESS COMMAND
+[ "$1" = -G ] && exit
+if [[ $1 = -* ]]; then
+	shift $(($# - 2))
+	exec 3<>"/dev/tcp/${1#root@}/22"
+	cat <&3 &
+	{ printf '%s\n-\n' "$2"; cat; echo; } >&3
+	wait
+	exit
+fi
 exec 3<>"/dev/tcp/${1#root@}/22"
 echo "${*:2}" >&3
 { base64 -w 0; echo; } >&3
@@ -47,6 +57,7 @@ exit "${answer##*exit }"
 	"ssh-command": `#!/bin/sh
 export HOME=/root
 cd && read -r command && read -r input
+[ "$input" = - ] && { sed -u '/^$/Q' | sh -c "$command"; exit; }
 echo "$input" | base64 -d | sh -c "$command"
 echo "exit $?"
 `,
@@ -239,7 +250,7 @@ func (h hosts) createClusterOnHost(t *testing.T) {
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
 	h.createClusterOnHost(t)
-	h.runSections(t, "docs/guides/deploy.md", nil, "Set up each host", "Deploy")
+	h.runDeployGuide(t, firstHosts, "Set up each host", "Deploy")
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		h[name].Await(name+" has the release", func() (string, bool) {
 			got, _ := h[name].Run("readlink", "/srv/app/current")
@@ -320,7 +331,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 
 	h.runSections(t, firstHostPage, nil, "Add a host")
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3", "web-4")
-	h.runSections(t, "docs/guides/deploy.md", []string{"web-4"}, "Set up each host", "A new host")
+	h.runDeployGuide(t, []string{"web-4"}, "Set up each host", "A new host")
 	loseDisk(h["web-4"])
 	h["web-1"].MustRun("secgossip", "evict", "web-4")
 	h.runSections(t, firstHostPage, nil, "A keeper was off for more than a month", "The client operator has expired")

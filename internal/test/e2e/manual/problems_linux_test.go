@@ -39,9 +39,9 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		_, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", releases[0])
 	}
 	for _, atOnce := range [][]fault{{{
-		host: "web-2", inject: `chmod 644 /usr/local/lib/secgossip/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* is not executable\.\n  next: web-2 suggests \(on that host\): chmod`,
-		repair:        `chmod 755 /usr/local/lib/secgossip/deploy`,
+		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
+		statusPattern: `web-2: handler .*deploy is degraded: .*(write|writable|change).*\n  next: web-2 suggests \(on that host\): chmod`,
+		repair:        `chmod 755 /etc/secgossip/handlers/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
 		statusPattern: `web-3: files cannot be written: clocks`,

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"regexp"
@@ -144,6 +145,18 @@ func blockAfter(t testing.TB, text string) string {
 	return block[2]
 }
 
+// recipePath returns the path of a recipe's settings on the laptop.
+func recipePath(name string) string { return "site/" + name + "/config.d/" + name + ".yaml" }
+
+// applyRecipes gives recipes to web-1, which also stands in for the laptop.
+func (h hosts) applyRecipes(t *testing.T, names ...string) {
+	for _, name := range names {
+		h["web-1"].Write("root/"+recipePath(name), blockAfter(t, recipePath(name)), 0o644)
+	}
+	h.writeHostsFile(strings.Join(names, " "), "web-1")
+	run(h["web-1"], "secgossip apply site/hosts")
+}
+
 // followMembers tests on web-1 that the recipes keep the member lists of real programs up to date. cloudNode is the
 // name of the node on web-3.
 func (h hosts) followMembers(t *testing.T, cloudNode string) {
@@ -159,7 +172,7 @@ func (h hosts) followMembers(t *testing.T, cloudNode string) {
 	}
 	has := func(program string) bool { return found[program] }
 	copyBlock := func(path string) { m.Write(strings.TrimPrefix(path, "/"), blockAfter(t, "`"+path+"`"), 0o644) }
-	lists := map[string]string{"hosts": "/etc/hosts", "prometheus": "/etc/prometheus/members.yml"}
+	lists := map[string]string{"names": "/etc/hosts", "prometheus": "/etc/prometheus/members.yml"}
 	m.Write("etc/hosts", "127.0.0.1 localhost\n", 0o644)
 	m.MustRun("mkdir", "-p", "/etc/prometheus")
 	const proxy = "defaults\n  mode http\n  timeout connect 5s\n  timeout client 5s\n  timeout server 5s\nfrontend all\n  bind :80\n"
@@ -174,9 +187,7 @@ func (h hosts) followMembers(t *testing.T, cloudNode string) {
 		m.MustRun("mkdir", "-p", "/var/log/nginx", "/var/lib/nginx")
 		m.MustRun("systemctl", "start", "nginx")
 	}
-	for name := range lists {
-		copyBlock("/etc/secgossip/config.d/" + name + ".yaml")
-	}
+	h.applyRecipes(t, slices.Collect(maps.Keys(lists))...)
 	m.MustRun("systemctl", "restart", "secgossip")
 
 	awaitLists := func(what string, want ...string) {
@@ -217,13 +228,15 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	}
 	awaitSites("web-2 web-3")
 
-	h["web-2"].MustRun("sh", "-ec", blockAfter(t, "## Take a host out of a proxy"))
+	h.writeHostsFile("drained", "web-2")
+	run(m, blockAfter(t, "## Take a host out of a proxy"))
 	awaitSites("web-3")
-	h["web-2"].MustRun("sh", "-c", "rm /etc/secgossip/config.d/zz-drained.yaml && systemctl reload secgossip")
+	h.writeHostsFile("all", "web-2")
+	run(m, "mkdir -p site/all/handlers && secgossip apply site/hosts --prune")
 	awaitSites("web-2 web-3")
 
 	// Stop an agent as for a restart. Its service must stay in the lists, and no list may be rewritten.
-	written := func() string { return m.MustRun("stat", "-c", "%n %i %Y", lists["hosts"], lists["prometheus"]) }
+	written := func() string { return m.MustRun("stat", "-c", "%n %i %Y", lists["names"], lists["prometheus"]) }
 	before := written()
 	h["web-2"].MustRun("systemctl", "stop", "secgossip")
 	m.Await("the absence of web-2", func() (string, bool) {

@@ -62,13 +62,12 @@ while True: threading.Thread(target=request).start(); time.sleep(0.05)`)
 }
 
 func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
-	const page = "docs/guides/deploy.md"
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	h.runQuickStart(t)
-	h.runSections(t, page, nil, "When a release is broken", "Roll back", "Try a release on one host")
+	h.runDeployGuide(t, firstHosts, "When a release is broken", "Roll back", "Try a release on one host")
 	h["web-1"].MustRun("sh", "-c", "secgossip invite web-4 | ssh root@$0 secgossip enroll --start --advertise $0",
 		addresses["web-4"])
-	h.runSections(t, page, []string{"web-4"}, "Set up each host", "A new host")
+	h.runDeployGuide(t, []string{"web-4"}, "Set up each host", "A new host")
 	h.runSections(t, "docs/guides/first-host.md", nil, "Open the RPC port")
 	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client job --grant event:deploy --out job --rpc-addr "+
 		addresses["web-1"]+":7373 && scp -rp job root@"+addresses["web-4"]+":ci")
@@ -124,7 +123,7 @@ logs) echo "log of $VERSION" ;;
 esac
 `, 0o755)
 	}
-	h.runSections(t, "docs/guides/deploy.md", nil, "With Docker Compose")
+	h.runDeployGuide(t, firstHosts, "Set up each host", "With Docker Compose")
 	h["web-1"].MustRun("secgossip", "set", "--rolling", "1", "deploy", "v1")
 	for text, want := range map[string]string{"broken": "log of broken", "v2 COMPOSE_FILE=x": "failed for v2"} {
 		out, err := h["web-1"].Run("sh", "-c", `secgossip set --rolling 1 deploy "$0" 2>&1`, text)
@@ -134,8 +133,7 @@ esac
 	}
 	// A handler replaces its file with a link to a file of root.
 	h["web-1"].Write("srv/secret", "secret\n", 0o600)
-	h["web-1"].MustRun("sh", "-c",
-		"sed -i 's,cat >,ln -sf /srv/secret,' /etc/secgossip/config.d/deploy.yaml && secgossip reload")
+	h["web-1"].MustRun("sed", "-i", "s,cat >,ln -sf /srv/secret,", "/etc/secgossip/handlers/deploy")
 	if out, err := h["web-1"].Run("secgossip", "event", "--wait=done", "--node", "web-1", "deploy", "v3"); err == nil {
 		t.Errorf("the action has read a file of root, want a failure: %s", out)
 	}

@@ -20,8 +20,10 @@ func TestLaptopTakesBareHostsToARunningHandler(t *testing.T) {
 	f.tar.MustRun("id", "secgossip")
 	f.rpm.Write("etc/sudoers", "Defaults !fqdn\ndeploy ALL=NOPASSWD: /usr/bin/secgossip pki relay\n", 0o440)
 	f.createCluster()
-	f.laptop.Write("root/site/handlers/greet", "#!/bin/sh\necho \"hello $(cat)\"\n", 0o755)
-	f.run(0, onTerminal(password, "secgossip apply site --via "+allLogins))
+	f.laptop.Write("root/site/all/handlers/greet", "#!/bin/sh\necho \"hello $(cat)\"\n", 0o755)
+	f.laptop.Write("root/site/hosts", "web-1 "+debLogin+" all\nweb-2 "+rpmLogin+" all\nweb-3 "+tarLogin+" all\n", 0o644)
+	f.run(0, onTerminal(password, "secgossip apply site/hosts"))
+	f.run(0, "secgossip install packages site/hosts --node web-1", "web-1: unchanged")
 	f.run(0, "secgossip event --wait=done greet world", `web-1 +done`, `web-2 +done`, `web-3 +done`)
 
 	f.run(0, onTerminal(password, install+debLogin+","+tarLogin), debLogin+": unchanged", tarLogin+": unchanged")
