@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -63,9 +62,9 @@ func (f facts) checkRestart() error {
 		return nil
 	}
 	return problem.New(errors.New("the installation would restart the agent, which has a mistake in its settings"),
-		"nothing was changed there, because {}. Correct that file, and repeat the command. "+
+		"nothing was changed there. Its agent reports {}. Correct that file, and repeat the command. "+
 			"Or run {} on that host, and repeat the command to install without a start",
-		fmt.Sprintf("%.500s", term.SafeText(f.startObstacle)), problem.OnOther("systemctl stop secgossip"))
+		fmt.Sprintf("%.500q", f.startObstacle), problem.OnOther("systemctl stop secgossip"))
 }
 
 // checkCanInstall returns an error if the host must not or cannot take the package.

@@ -50,7 +50,7 @@ func TestInstallMakesNoHostWorse(t *testing.T) {
 		isPolicy              bool
 	}{
 		// Released agents send this text.
-		{report + `"the agent would not start again with its settings: a.yaml"}]}`, "describe", "a.yaml. Correct", false},
+		{report + `"the agent would not start again with its settings: a.yaml"}]}`, "describe", `a.yaml". Correct`, false},
 		{report + `"a.yaml needs a reload"}]}|done`, "deb", "", false},
 		{"form deb|selection hold", "describe", "apt-mark unhold", true},
 		{"manager rpm" + unsigned, "rpm", "_amd64.tar.gz", true},
