@@ -2,6 +2,7 @@ package releases
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -173,7 +174,8 @@ func (c *cluster) awaitTags(at *lab.Node, want ...string) {
 // checkRefused verifies that an agent refuses a client.
 func (c *cluster) checkRefused(client string, at *lab.Node) {
 	c.Helper()
-	if got, err := c.Ask(c.Context(), client, at, "members"); err == nil {
-		c.Errorf("%s shows %q to %s, want a refusal", at.Name, got, client)
+	got, err := c.Ask(c.Context(), client, at, "members")
+	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 4 {
+		c.Errorf("%s shows %q to %s (%v), want a refusal with exit code 4", at.Name, got, client, err)
 	}
 }

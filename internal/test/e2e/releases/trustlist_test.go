@@ -45,9 +45,7 @@ func TestAgentWithoutTrustListsStaysAMember(t *testing.T) {
 		}))
 		c.fire(c.oldCommands, older, "with the new key", "--wait")
 		c.awaitEvents()
-		if said, err := c.Ask(t.Context(), "web-0", own, "members"); err == nil {
-			t.Errorf("the client of the stolen keeper gets %q, want a refusal", said)
-		}
+		c.checkRefused("web-0", own)
 		const warning = "too old for trust lists, and may still accept the attacker: web-2"
 		if said, _ := c.Ask(t.Context(), "web-1", own, "status"); !strings.Contains(said, warning) {
 			t.Errorf("status says %q, want %q", said, warning)
