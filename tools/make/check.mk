@@ -38,6 +38,9 @@ agents compat privileged: export LAB_PROGRAMS := $(CURDIR)/bin/lab
 lab-programs:
 	@$(call build,bin/lab)
 
+# The compiler and the analysers need less time if they collect garbage less often.
+vet lint simulate race: export GOGC := 400
+
 .PHONY: fmt
 fmt: ## All files are formatted
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; }
@@ -104,11 +107,15 @@ clusters: export GOGC := 400
 clusters: ## All tests of clusters in virtual time pass
 	$(TEST) $(TESTFLAGS) ./secgossip
 
+# LONG lists the packages with tests that `make test` skips, except those that `clusters` and `agents` name themselves.
+LONG = $(filter-out ./secgossip ./cmd/secgossip ./bench% ./compat% ./tools/% ./internal/test/e2e/%, \
+	$(shell grep -rlE 'testing\.Short|[sS]kipIfShort' --include='*_test.go' . | xargs dirname | sort -u))
+
 # These tests mostly wait, so more packages than processors run at once. The slowest packages are the first.
 .PHONY: agents
-agents: lab-programs ## All other tests pass, also those of real agents
+agents: lab-programs ## All other long tests pass, also those of real agents
 	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip ./internal/test/e2e/releases \
-		./internal/test/e2e/... $(filter-out %/secgossip,$(shell $(GO) list ./...))
+		./internal/test/e2e/... $(LONG)
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat

@@ -48,7 +48,7 @@ api: ## Record the exported API and the RPC, as a part of each release
 	done
 	$(GO) test -count 1 ./api/secgossip/v1 -record
 
-# `make check` tests only the first release and the latest two.
+# `make check` tests only the first and the latest release.
 .PHONY: releases
 releases: ## Agents and files of all releases work with this program
 	$(TEST) -parallel 3 $(TESTFLAGS) ./internal/test/e2e/releases -all-releases

@@ -9,12 +9,14 @@ ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/e2e/ma
 	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
-# The tests of ROOT_PACKAGES mostly wait, so the other tests run meanwhile.
+# The tests of ROOT_PACKAGES and of whole hosts mostly wait, so the other tests run meanwhile.
 .PHONY: privileged
 privileged: lab-programs ## Run the tests that need root
 	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
 	@$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $(ROOT_PACKAGES) & packages=$$!; \
+	$(MAKE) --no-print-directory privileged-hosts & hosts=$$!; \
 	$(MAKE) --no-print-directory privileged-others || failed=yes; \
+	wait $$hosts || failed=yes; \
 	wait $$packages && test -z "$$failed"
 
 .PHONY: privileged-others
@@ -23,6 +25,9 @@ privileged-others: enter
 	$(CONTAINED) -landlock=false $(GO) run ./internal/test/demo -bin bin/lab/secgossip
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+
+.PHONY: privileged-hosts
+privileged-hosts:
 	$(TEST) -run 'FiveGuides|LaptopRuns|LaptopThief|ApplyGives' $(TESTFLAGS) ./internal/test/e2e/manual
 	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
 

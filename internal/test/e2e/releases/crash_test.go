@@ -17,6 +17,9 @@ const kills = 7
 
 // Signing and verifying failure reports must not delay the detection of a crash.
 func TestCrashIsSeenAsSoonAsWithTheFirstRelease(t *testing.T) {
+	if !*testsAllReleases {
+		t.Skip("`make releases` runs this comparison")
+	}
 	t.Parallel() // it waits for two minutes
 	was, is := newCluster(t), newCluster(t)
 	was.startTenAgents(was.oldCommands.Bin)

@@ -5,7 +5,6 @@ package releases
 import (
 	"flag"
 	"os"
-	"slices"
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
@@ -38,11 +37,11 @@ var (
 	program lab.Binary
 )
 
-var testsAllReleases = flag.Bool("all-releases", false, "test all releases, and not only the first and the latest two")
+var testsAllReleases = flag.Bool("all-releases", false, "test all releases, and not only the first and the latest")
 
 // isTested reports whether this run covers the release. The build of each release takes more than a minute.
 func (r release) isTested() bool {
-	return *testsAllReleases || r == first || slices.Contains(releases[len(releases)-2:], r)
+	return *testsAllReleases || r == first || r == releases[len(releases)-1]
 }
 
 // todaysProtocol is the protocol version of the current build.
