@@ -21,6 +21,9 @@ func TestRemedyForRootNamesBothWaysInAnotherUsersFolder(t *testing.T) {
 	if got := WithFixForRoot(os.ErrPermission, path, 1001).Error(); !strings.Contains(got, "otherwise `chown 0 ") || !strings.Contains(got, "#1001") {
 		t.Errorf("in a folder of that user: got %q, want sudo and chown", got)
 	}
+	if got := WithFixForRoot(os.ErrPermission, filepath.Dir(path), 1001).Error(); !strings.Contains(got, "sudo -u") {
+		t.Errorf("got %q for the user's folder, want sudo -u", got)
+	}
 	if got := WithFixForRoot(os.ErrPermission, path, 1002).Error(); !strings.Contains(got, "chown 0") {
 		t.Errorf("in another folder: got %q", got)
 	}
