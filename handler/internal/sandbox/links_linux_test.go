@@ -20,6 +20,8 @@ func TestReadableLinkRevealsNoPrivatePath(t *testing.T) {
 				t.Fatal(err)
 			}
 			write(t, filepath.Join(private, "file"), "canary", 0o644)
+			mkdir(t, private+"/sub", 0o755)
+			write(t, private+"/sub/file", "canary", 0o644)
 			write(t, filepath.Join(second, "file"), "release", 0o644)
 			point := func(target string) {
 				os.Remove(link)
@@ -39,7 +41,7 @@ func TestReadableLinkRevealsNoPrivatePath(t *testing.T) {
 			if _, err := c.SelfTest(); err != nil {
 				t.Fatal(err)
 			}
-			for target, want := range map[string]string{second: "release", private: "", home: ""} {
+			for target, want := range map[string]string{second: "release", private: "", private + "/sub": "", home: ""} {
 				point(target)
 				if r := c.Run(t.Context(), newTestRun("", "")); !r.HasStarted || r.Stdout.String() != want {
 					t.Errorf("link to %s: got %q (%v), want %q", target, r.Stdout, r.Err, want)

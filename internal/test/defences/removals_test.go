@@ -14,6 +14,7 @@ type removal struct {
 
 var removals = slices.Concat(
 	generalRemovals, failoverRemovals, evictionRemovals, signerRemovals, rightsRemovals, endedKeyRemovals,
+	localRemovals,
 )
 
 var generalRemovals = []removal{

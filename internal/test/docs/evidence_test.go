@@ -317,11 +317,13 @@ var defences = map[string]string{
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths " +
 		"TestOnlyRootAndTheAgentsUserCanLeaveThroughTheSocket",
-	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
+	"L02": "TestCopyRevealsNoScriptThatOnlyRootMayRead TestLocalUserFindsNoSecretOfARunningAgent " +
+		"TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
 		"TestKeysAreNotPrinted TestRootMayLetAGroupRead TestBadUnlockFilesAreRefusedWithoutQuotingThem " +
 		"TestPrivateFileCannotBeReadAndItsNeighboursCan TestPrivateFileCannotBeMadeReadable " +
 		"TestTokenFilesAreReadableOnlyByOwner TestBackupIsForItsOwnerAlone",
-	"L03": "TestHardenDisablesDumpsAndRaisesLockLimit TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
+	"L03": "TestLocalUserFindsNoSecretOfARunningAgent " +
+		"TestHardenDisablesDumpsAndRaisesLockLimit TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
 		"TestFailuresLeaveNoLockedMemory TestDerivationWipesItsState TestDerivedKeysAreWiped " +
 		"TestSecretIsMaskedInsideTLS TestRetiredSecretIsNowhereInAnAgentsMemory " +
 		"TestAgentWithALowMemlockLimitNamesTheSetting TestAgentThatCrashesLeavesNoCore " +
@@ -334,10 +336,16 @@ var defences = map[string]string{
 	"L06": "TestProgramThatOthersCanChangeIsRefused TestProgramOfAnotherUserIsRefused " +
 		"TestCheckedProgramRunsEvenIfItsPathIsReplaced TestExchangingTheProgramNeverRunsTheUncheckedOne " +
 		"TestProgramIsCheckedBeforeEveryRun TestProgramOfACommandLineIsChecked",
-	"L07": "TestEveryReaderRefusesUnsafeFiles TestSecretsOnVolumes TestLinksOfOthersAreNotFollowed " +
+	"L07": "TestReadableLinkRevealsNoPrivatePath TestReadableLinkCannotEnterTheUnfinishedTree " +
+		"TestSelfTestChangesNoFileInItsSharedFolder TestUntrustedFileMustBeRegularAndSmall " +
+		"TestConfinedProcessCanAccessOnlyRequiredFiles TestPermissionsAreNotCopiedThroughALink " +
+		"TestUndoOfAListCopiesNoOtherFile TestListFollowsOnlyTheLinkThatWasChecked " +
+		"TestBackupAndRecordsFollowNoLinkInTheState TestLogIsNotReadThroughALink " +
+		"TestEveryReaderRefusesUnsafeFiles TestSecretsOnVolumes TestLinksOfOthersAreNotFollowed " +
 		"TestStagedFileTakesOnlyAFreeName TestEveryWriterRefusesToOverwrite TestUnusableWritablePathsAreRefused " +
 		"TestWritablePathIsCheckedBeforeEveryRun TestWriteNewDoesNotOverwrite TestStateThatOthersCouldWriteIsRefused",
-	"L08": "TestWritingIsPossibleOnlyWhereItWasGranted TestPrivateDirectoryCannotBeReadWhateverItsModes " +
+	"L08": "TestRunCannotAnswerItsOwnCallsForSockets TestMissingLayerStopsAHandlerUnlessItsSandboxIsReduced " +
+		"TestWritingIsPossibleOnlyWhereItWasGranted TestPrivateDirectoryCannotBeReadWhateverItsModes " +
 		"TestLimitsHold TestForkBombIsHarmless TestHandlerCannotSignalTheAgent TestNothingSurvivesTheEndOfAHandler " +
 		"TestHandlerEndsWithItsAgent TestRemovalStaysInsideTheTree TestLimitsAreThoseOfTheHandler " +
 		"TestHandlerReadsOnlyItsReadablePaths TestNamespaceOfTheAgentIsRefused TestMissingCallFilterIsRefused " +
@@ -395,7 +403,8 @@ var defences = map[string]string{
 	"L13": "TestMutatingCommandsNeedAllow TestRequestsNeedTheAuthKey TestListenAcceptsOnlyLoopback " +
 		"TestIdleConnectionsDoNotBlockAProgram TestStalledProgramsTimeOut TestLongRequestIsRefusedWithAReason " +
 		"TestOtherProtocolsAreRefused",
-	"L14": "TestHandlerCanRequestOnlyItsOwnActions TestOnlyProcessesWithTheHandleGetAnAnswer FuzzRequestIsANameOrNothing " +
+	"L14": "TestActionThroughALinkOfAHandlerIsRefused " +
+		"TestHandlerCanRequestOnlyItsOwnActions TestOnlyProcessesWithTheHandleGetAnAnswer FuzzRequestIsANameOrNothing " +
 		"TestActionInheritsOnlyTheAgentsUser TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
 }
 
