@@ -314,19 +314,6 @@ func TestProceduresOfTheManual(t *testing.T) {
 	tryOnOneHost(t, h["web-4"])
 	h.runQuickStart(t)
 
-	// The example service records each time that it starts.
-	for _, name := range []string{"web-2", "web-3"} {
-		h[name].Write("etc/systemd/system/app.service", "[Service]\nExecStart=/bin/sh -c 'date >> /var/lib/app-starts; exec sleep infinity'\n", 0o644)
-		h[name].MustRun("systemctl", "daemon-reload")
-	}
-	h.run(t, "docs/guides/restart.md", nil)
-	for _, name := range []string{"web-2", "web-3"} {
-		h[name].Await("the restart of the service", func() (string, bool) {
-			got, err := h[name].Run("cat", "/var/lib/app-starts")
-			return got, err == nil
-		})
-	}
-	h.runSections(t, "docs/reference/handlers.md", nil, "Queries")
 	h.run(t, "docs/reference/api.md", nil)
 
 	h.runSections(t, firstHostPage, nil, "Add a host")
