@@ -75,9 +75,10 @@ func newHandlersCmd(e *env) *cobra.Command {
 					for _, file := range unused {
 						fix := e.localizeHint(problem.ParseReleasedFix(term.SafeText(file.Fix)))
 						if s.MayBeRemote() && fix != "" {
-							fix = problem.FormatSuggestion([]string{"the agent"}, fix)
+							fmt.Fprintf(w, "%s; the host suggests: %s\n", term.SafeText(file.Reason), fix)
+						} else {
+							fmt.Fprintln(w, problem.JoinFix(term.SafeText(file.Reason), fix))
 						}
-						fmt.Fprintln(w, problem.JoinFix(term.SafeText(file.Reason), fix))
 					}
 				})
 			})
