@@ -285,8 +285,8 @@ var generalRemovals = []removal{
 	{
 		id: "C09", effect: "any node may sign gossip keys",
 		file: "secgossip/internal/epochs/statements.go", test: "TestStatementsOfOthersThanKeepersAreIgnored", testDir: "secgossip",
-		old: "!trust.IsKeeper(keeper)",
-		new: "false",
+		old: "trust.IsKeeper(keeper)",
+		new: "true",
 	},
 	{
 		id: "C10", effect: "one sender may fill a whole queue",
