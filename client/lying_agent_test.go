@@ -69,7 +69,7 @@ func (c *cluster) serveAsMember(handler http.Handler) string {
 	config := node.Trust.ServerTLS(node.Identity.Certificate, []pki.Kind{pki.KindClient}, time.Now)
 	go func() {
 		defer close(ended)
-		_ = server.Serve(rpc.NewListener(listener, config))
+		_ = server.Serve(rpc.NewListener(listener, config, slog.Default()))
 	}()
 	c.t.Cleanup(func() { server.Close(); <-ended })
 	return listener.Addr().String()

@@ -50,8 +50,15 @@ func TestRenewalMustContinueThePresentIdentity(t *testing.T) {
 	shortened, err := by.ReplaceClient(first.Certificate.Leaf, now)
 	check(err)
 	_, other, err := rpcauth.Mint(by, rpcauth.TokenRequest{
-		Subject: former.Subject, Key: former.Key, Grants: former.Grants, Life: life,
+		Subject: former.Subject, Key: former.Key, Grants: former.Grants, Life: life - day/2,
 	}, now)
+	check(err)
+	// A keeper that replaces a revoked signer gives this token its own life, and not that of the certificate.
+	restricted, err := withRenewedIdentity(first, first.Certificate.Certificate, other, now)
+	check(err)
+	minted, err := rpcauth.InspectToken(other)
+	check(err)
+	sameLife, err := rpcauth.Renew(by, minted, minted.NotAfter.Sub(minted.NotBefore), now)
 	check(err)
 	forged := slices.Clone(tokenAt(0, life))
 	forged[len(forged)-ed25519.SignatureSize]++
@@ -66,10 +73,11 @@ func TestRenewalMustContinueThePresentIdentity(t *testing.T) {
 		{"a renewal", usual, chainAt(time.Hour), tokenAt(time.Hour, life), nil},
 		{"a keeper with a slow clock", usual, chainAt(-time.Minute), tokenAt(-time.Minute, life), nil},
 		{"both parts end earlier", usual, shortened.Chain, tokenAt(0, first.Certificate.Leaf.NotAfter.Sub(now)), nil},
+		{"a token keeps its shorter life", restricted, chainAt(0), sameLife, nil},
 		{"a limited token keeps its end", limited, chainAt(0), tokenAt(-time.Minute, day), nil},
 		{"a limited token ends earlier", limited, chainAt(0), tokenAt(-time.Hour, day), pki.ErrMismatch},
 		{"a forged token", usual, chainAt(0), forged, rpcauth.ErrSignature},
-		{"another token of this key", usual, chainAt(0), other, pki.ErrMismatch},
+		{"another token of this key", usual, shortened.Chain, other, pki.ErrMismatch},
 		{"an earlier answer", usual, chainAt(-time.Hour), tokenAt(-time.Hour, life), pki.ErrMismatch},
 		{"an earlier token", usual, chainAt(0), tokenAt(-time.Hour, life), pki.ErrMismatch},
 		{"the present token", usual, chainAt(time.Hour), tokenAt(0, life), pki.ErrMismatch},
