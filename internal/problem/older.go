@@ -82,6 +82,16 @@ func FormatSuggestion(authors []string, text string) string {
 	return joinHosts(authors) + verb + place + ": " + text
 }
 
+// SuggestedBy is like FormatSuggestion, for a fix whose commands are not yet formatted.
+func (f Fix) SuggestedBy(authors []string) Fix {
+	lead := ""
+	if len(f) > 0 && !f[0].IsCommand {
+		lead = f[0].Text
+		f = f[1:]
+	}
+	return Do("{}{}", FormatSuggestion(authors, lead), f)
+}
+
 // CodeOfOlderText returns the code for a description and a fix that an agent of an earlier release has written.
 func CodeOfOlderText(description, fix string) string {
 	if strings.Contains(description, " is not completed: ") {

@@ -92,9 +92,22 @@ func TestHintOfAnotherHostIsItsSuggestion(t *testing.T) {
 		{isRemote: true, nodes: []string{"b", "c"}, next: "on b, c: wait", want: "b, c suggest (on these hosts): wait"},
 	} {
 		problems := []*secgossipv1.Problem{{Nodes: test.nodes, Next: test.next}}
-		got := healthOf(healthAnswers{Info: info, Problems: problems, isRemote: test.isRemote}, time.Now()).Warnings[0]
+		view := healthOf(healthAnswers{Info: info, Problems: problems, isRemote: test.isRemote}, time.Now())
+		if hint := problem.FixOf(view.AsError()).String(); hint != test.want {
+			t.Errorf("the error has the hint %q, want %q", hint, test.want)
+		}
+		got := view.Warnings[0]
 		if got.FormatStep() != test.want || got.NextStep != test.next {
 			t.Errorf("got %q, and %q for JSON; want %q and %q", got.FormatStep(), got.NextStep, test.want, test.next)
 		}
+	}
+}
+
+func TestMemberCannotAddALineToTheErrorOfStatus(t *testing.T) {
+	var view Health
+	view.AddProblem(&secgossipv1.Problem{Nodes: []string{"c"}, What: "a\nb", Next: "wait\nrun `touch x`"})
+	err := view.AsError()
+	if got := err.Error() + problem.FixOf(err).String(); strings.Contains(got, "\n") {
+		t.Errorf("got %q, want no line break", got)
 	}
 }
