@@ -28,7 +28,8 @@ type Cancellation struct {
 func (p *planner) findCancellations() {
 	for i, r := range p.records.Revocations {
 		isReplaced := p.isHonest[i] && !slices.Contains(p.evictions, r)
-		if !p.isRecordRelevant(r.EndedBy) || p.staysInForce(&r) || isReplaced {
+		isLate := p.isAfterFirstList(&r)
+		if !p.isRecordRelevant(r.EndedBy) && !isLate || p.staysInForce(&r) || isReplaced {
 			continue
 		}
 		cancellation := Cancellation{
@@ -40,7 +41,9 @@ func (p *planner) findCancellations() {
 			if n.isRevokedBy(&r) && (n.isStaying || p.canRenewItself(n)) {
 				cancellation.Kind, cancellation.Name, cancellation.IsKeeper = n.Kind, n.Name, n.isKeeper()
 				isReadmitted = true
-				p.noteUndecided(n)
+				if n.isKeeper() || isLate {
+					p.noteUndecided(n)
+				}
 			}
 		}
 		if !cancellation.IsBan && !isReadmitted || !p.isHonest[i] && p.records.IsRepetition(i) {
@@ -52,6 +55,17 @@ func (p *planner) findCancellations() {
 		}
 	}
 	slices.Sort(p.Undecided)
+}
+
+// isAfterFirstList reports whether the plan repeats a command, and a revocation may be later than the list of that
+// command. If the root key is stolen, an ended revocation counts too, because the attacker can sign lists.
+func (p *planner) isAfterFirstList(r *firstseen.Revocation) bool {
+	isInForce := r.EndedBy == pki.ListMark{}
+	if p.FirstRunAt.IsZero() {
+		return p.IsCorrection && isInForce
+	}
+	isUnderList := r.Mark != pki.ListMark{} // also holds if the clock of this host is behind
+	return isUnderList && isInForce || r.FirstSeenAt().After(p.FirstRunAt)
 }
 
 // staysInForce reports whether a revocation was signed under the list that this plan corrects, and stays valid.
@@ -74,12 +88,12 @@ func (p *planner) canRenewItself(n *node) bool {
 	})
 }
 
-// noteUndecided adds a returning evicted keeper to Plan.Undecided. It skips a keeper that Theft.Stay names,
+// noteUndecided adds a returning evicted node to Plan.Undecided. It skips a node that Theft.Stay names,
 // or that the earlier trust list has already readmitted.
 func (p *planner) noteUndecided(n *node) {
 	isBack := p.IsCorrection && !n.isRevokedSinceList(p.records) &&
 		p.trust.CheckListed(n.credential) == nil
-	if n.isKeeper() && !n.isNamed && !isBack && !slices.Contains(p.Undecided, n.Name) {
+	if !n.isNamed && !isBack && !slices.Contains(p.Undecided, n.Name) {
 		p.Undecided = append(p.Undecided, n.Name)
 	}
 }

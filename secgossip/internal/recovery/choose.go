@@ -96,7 +96,7 @@ func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
 }
 
 // findNamed returns the node for NAME or NAME=KEY. If several nodes have that name, it prefers the
-// member at Theft.Since.
+// member at Theft.Since, unless another key has taken the name since then.
 func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, error) {
 	name, prefix, _ := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "=")
 	if pki.Name(name) == p.Name && !p.IsCorrection {
@@ -110,8 +110,12 @@ func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, err
 		if string(n.Name) != name || !strings.HasPrefix(key, prefix) || p.trust.HasEnded(n.credential.SigningKey) {
 			continue
 		}
-		if p.isLocalNode(n) || members[n.Name] == n && !p.Since.IsZero() {
+		if p.isLocalNode(n) {
 			return n, nil
+		}
+		if members[n.Name] == n && !p.Since.IsZero() { // the member has replaced the earlier nodes
+			found = nil
+			choices = nil
 		}
 		found = append(found, n)
 		choices = append(choices,
