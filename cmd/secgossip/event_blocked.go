@@ -39,7 +39,7 @@ func (a *awaitedHosts) isAwaited(node string) bool {
 	return a.names[node]
 }
 
-// reportBlockedHandlers prints why handlers cannot run on awaited hosts, until stop is called. It prints nothing if the
+// reportBlockedHandlers prints why awaited hosts cannot give a result, until stop is called. It prints nothing if the
 // client may not list problems, so that the agent logs no refusals.
 func (e *env) reportBlockedHandlers(
 	ctx context.Context, s *session.Session, wait eventWait, progress *term.Progress, hosts *awaitedHosts,
@@ -52,7 +52,7 @@ func (e *env) reportBlockedHandlers(
 	running.Go(func() {
 		isPrinted := make(map[string]bool)
 		for retry.Sleep(ctx, blockedPollInterval) {
-			for _, p := range cluster.ListDegradedHandlerProblems(ctx, s) {
+			for _, p := range cluster.ListBlockingProblems(ctx, s) {
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), hosts.isAwaited) {
 					isPrinted[p.GetWhat()] = true
 					next := e.localizeHint(problem.ParseAgentFix(p.GetNext(), p.GetCommands()))
@@ -65,5 +65,21 @@ func (e *env) reportBlockedHandlers(
 	return func() {
 		cancel()
 		running.Wait()
+	}
+}
+
+// warnOfMissedRoot names the repair of each keeper that has missed a new root key, because clients refuse its results.
+func (e *env) warnOfMissedRoot(ctx context.Context, s *session.Session) {
+	if !s.IsGranted(rpcauth.MembersRead) || !s.Operator.Trust.IsRootReplaced() {
+		return
+	}
+	for _, p := range cluster.ListBlockingProblems(ctx, s) {
+		if p.GetCode() != problem.RootMissed.Code {
+			continue
+		}
+		for _, node := range p.GetNodes() {
+			missed := problem.RootMissed.New(term.SafeText(node))
+			e.warn("{}; {}", missed.What, problem.FixOf(&missed))
+		}
 	}
 }

@@ -121,14 +121,15 @@ func completeRollbacks(ctx context.Context, s *session.Session, warnings []docto
 	}
 }
 
-// ListDegradedHandlerProblems returns the problems of handlers that cannot run. Each problem names its hosts. The list
-// is empty if a call fails, because the wait itself reports a lost agent.
-func ListDegradedHandlerProblems(ctx context.Context, s *session.Session) (blocked []*secgossipv1.Problem) {
+// ListBlockingProblems returns the problems that prevent a result: handlers that cannot run, and keepers whose answers
+// clients refuse. Each problem names its hosts. The list is empty if a call fails, because the wait itself reports a
+// lost agent.
+func ListBlockingProblems(ctx context.Context, s *session.Session) (blocked []*secgossipv1.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	answer, _ := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
 	for _, p := range answer.GetProblems() {
-		if codeOf(p) != problem.HandlerCannotRun.Code {
+		if code := codeOf(p); code != problem.HandlerCannotRun.Code && code != problem.RootMissed.Code {
 			continue
 		}
 		if len(p.GetNodes()) == 0 { // the problem is on the agent's own host
