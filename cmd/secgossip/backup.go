@@ -14,6 +14,9 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+const replacedRootText = "the root key of this home was replaced, and no longer controls the cluster. " +
+	"Back up the home that has the new root key"
+
 func newBackupCmd(e *env) *cobra.Command {
 	var passphrase prompt.NewSource
 	var unlock homedir.Unlock
@@ -55,6 +58,11 @@ func newBackupCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			e.warnOfEmergencyBackup()
+			isReplaced := home.HasRoot() && !home.HasCurrentRoot()
+			if isReplaced {
+				e.warn(replacedRootText)
+			}
 			if out == "-" {
 				_, err := e.stdout.Write(sealed)
 				return err
@@ -64,6 +72,10 @@ func newBackupCmd(e *env) *cobra.Command {
 			}
 			e.recordChange("a backup was written to %s", out)
 			return e.printResult(map[string]any{"out": out, "root": home.HasRoot()}, func(w io.Writer) {
+				if isReplaced {
+					fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places.\n", home, out)
+					return
+				}
 				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls ", home, out)
 				if home.HasRoot() {
 					fmt.Fprint(w, "the cluster.\n")

@@ -162,11 +162,12 @@ func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s 
 }
 
 // socketAfter returns a session through the host socket if err shows that the local agent was evicted, or listens on
-// an address that only its flags name. Otherwise it returns nil. The socket is safe, because only the local agent
-// can own it.
+// an address that only its flags name, or that a trust list has ended the home's client. Otherwise it returns nil. The
+// socket is safe, because only the local agent can own it.
 func (e *env) socketAfter(err error) *session.Session {
 	isElsewhere := errors.Is(err, errno.ConnRefused) && e.ownSocket() != ""
-	if !isElsewhere && !session.IsAnyOf(err, pki.ErrRevoked, pki.ErrNotListed) || e.rpcAddr != "" {
+	isEnded := session.IsAnyOf(err, pki.ErrRevoked, pki.ErrNotListed) || e.isOwnClientEnded(err)
+	if !isElsewhere && !isEnded || e.rpcAddr != "" {
 		return nil
 	}
 	socket := e.hostSocket()

@@ -66,6 +66,7 @@ func newInviteCmd(e *env) *cobra.Command {
 			if err := cmp.Or(checkValidity(order.valid, client), remote.checkFlags(cmd, isOneHost)); err != nil {
 				return err
 			}
+			e.warnOfLastList("the hosts and clients that you invite now")
 			if order.Hosts != 0 {
 				if err := prepareSharedInvitation(&order.Invitation, args, client); err != nil {
 					return err

@@ -33,26 +33,29 @@ func checkPassphraseFlags(home homedir.Home, root rootFlags, newPassphrase promp
 	return newPassphrase.CheckFlags(home)
 }
 
-// newOrder decides between a new key and the rest of an earlier rotation. After a theft, --again is not needed.
+// newOrder decides between a new key and the rest of an earlier rotation.
 func (r *rootRotation) newOrder(
 	ctx context.Context, home homedir.Home, trust *pki.Trust, members []rootkey.Member,
 ) homedir.ReplaceRootOptions {
 	order := homedir.ReplaceRootOptions{
-		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, NewRoot: r.askNew,
-		HasLaggingMember: r.Stolen == nil && r.HasLaggingMember(members),
+		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, HasLaggingMember: r.HasLaggingMember(members),
 	}
-	if r.Stolen != nil && !trust.IsRootChanging() {
-		order.IsRepeat = r.Stolen.IsNewestIn(trust)
-	}
-	if order.NewRoot == nil {
-		exists := home.HasNextRoot() || home.IsRootReplacementComplete(trust) && !order.IsRepeat
-		order.NewRoot = r.e.newRootPassphrase(ctx, r.newPassphrase, exists)
-	}
+	order.NewRoot = r.askNewPassphrase(ctx, home, order)
 	return order
 }
 
+// askNewPassphrase returns the source of the passphrase for the key that an order makes or opens.
+func (r *rootRotation) askNewPassphrase(
+	ctx context.Context, home homedir.Home, order homedir.ReplaceRootOptions,
+) homedir.Passphrase {
+	exists := home.HasNextRoot() || home.IsRootReplacementComplete(order.Trust) && !order.IsRepeat
+	return r.e.newRootPassphrase(ctx, home, r.newPassphrase, exists)
+}
+
 // newRootPassphrase returns the source of the passphrase for the new root key, which may exist already.
-func (e *env) newRootPassphrase(ctx context.Context, source prompt.NewSource, exists bool) homedir.Passphrase {
+func (e *env) newRootPassphrase(
+	ctx context.Context, home homedir.Home, source prompt.NewSource, exists bool,
+) homedir.Passphrase {
 	return func() ([]byte, error) {
 		_, isTerminal := term.TerminalOf(e.stdin)
 		_, statErr := os.Stat(source.FileToCreate)
@@ -64,7 +67,7 @@ func (e *env) newRootPassphrase(ctx context.Context, source prompt.NewSource, ex
 		case exists && source.FileToCreate != "" && statErr != nil:
 			return nil, problem.New(
 				fmt.Errorf("%w: an unfinished rotation has made the new root key already", session.ErrUsage),
-				"finish that rotation first, with its passphrase in --new-passphrase-file")
+				"finish that rotation first, with its passphrase in --new-passphrase-file{}", home.SuggestRestart())
 		case exists:
 			return e.prompter.ReadPassphrase(ctx, source.Path(), "Passphrase of the new root key: ")
 		}
@@ -77,7 +80,7 @@ func (r *rootRotation) checkOrder(home homedir.Home, order homedir.ReplaceRootOp
 	if err := home.CheckSuccession(order); err != nil {
 		return err
 	}
-	if !home.IsRootReplacementComplete(order.Trust) || order.IsRepeat || r.Stolen != nil {
+	if !home.IsRootReplacementComplete(order.Trust) || order.IsRepeat {
 		return nil
 	}
 	if _, err := os.Stat(r.newPassphrase.FileToCreate); r.newPassphrase.FileToCreate != "" && err != nil {
@@ -94,9 +97,6 @@ func (r *rootRotation) checkOrder(home homedir.Home, order homedir.ReplaceRootOp
 func (r *rootRotation) showKeepers(
 	ctx context.Context, s *session.Session, home homedir.Home, members []rootkey.Member,
 ) error {
-	if r.Stolen != nil {
-		return r.showLastList(ctx, s, home)
-	}
 	r.Keepers = lists.NamesWhere(members, func(m rootkey.Member) (string, bool) {
 		return m.Node, m.IsKeeper() && !r.IsSkippedAndAbsent(m)
 	})

@@ -4,76 +4,131 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"io"
 	"strings"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
 )
 
-// showLastList states which identities the rotation of a stolen root key will end.
-func (r *rootRotation) showLastList(ctx context.Context, s *session.Session, home homedir.Home) error {
-	evicted, err := r.lastList(home).RemoveEvicted(ctx, s)
-	if err != nil {
+// This file has the output of `pki rotate` for a stolen root key. Package trustlist has the procedure.
+
+func (e *env) newReplacement(home homedir.Home) trustlist.Replacement {
+	return trustlist.Replacement{
+		Home: home, WorkFactor: e.workFactor, AfterStep: e.afterStep,
+		Rotation: rootkey.Rotation{Warn: e.warn, OnProgress: e.newRootProgress()},
+	}
+}
+
+// continueEmergency replaces a stolen root key, and prints the result.
+func (r *rootRotation) continueEmergency(ctx context.Context, home homedir.Home, emergency *homedir.Emergency) error {
+	eviction := trustlist.FormatContinuation(emergency)
+	result, err := r.executeLastList(ctx, home, eviction)
+	view := viewOfReplacement(result)
+	if result != nil && result.IsFinished {
+		r.e.recordChange("the root was replaced")
+		return errors.Join(err, r.e.printResult(view, func(w io.Writer) {
+			view.show(w)
+			r.e.showEndOfEmergency(w)
+		}))
+	}
+	if err != nil && ctx.Err() != nil {
+		err = problem.New(errors.New("interrupted; the thief may still have access"), "type the same command again")
+	}
+	err = trustlist.ExplainOtherRoot(trustlist.AddRepetition(err, eviction))
+	if result == nil {
 		return err
 	}
-	if len(evicted) > 0 {
-		r.e.warn("these hosts were evicted after the trust list, and stay out: {}", strings.Join(evicted, ", "))
+	if r.isDryRun {
+		view.markUnchanged(dryRunSummary)
 	}
-	if r.askNew == nil { // otherwise the plan of the trust list has shown this
-		names := lists.Convert(r.Stolen.Nodes, func(node homedir.ListedNode) string { return string(node.Name) })
-		fmt.Fprintf(r.e.stderr, "This rotation ends a theft. The new root key will keep only these hosts: %s. "+
-			"All other hosts, clients, values and bans end.\n", strings.Join(names, ", "))
-	}
-	return nil
+	return errors.Join(r.e.printResult(view, view.show), err)
 }
 
-func (r *rootRotation) lastList(home homedir.Home) trustlist.LastList {
-	return trustlist.LastList{Home: home, Stolen: r.Stolen, Connect: r.connect}
-}
-
-// endStolenRoot signs the last trust list, if the new root key has replaced the stolen key.
-func (r *rootRotation) endStolenRoot(
-	ctx context.Context, s *session.Session, home homedir.Home, next *homedir.Succession,
-	members []rootkey.Member, missing []string,
-) (*rootView, error) {
-	if r.Stage != rootkey.Replaced {
-		return newRootView(next.Trust, members, missing), problem.New(
-			fmt.Errorf("the stolen root key still works, because %w: %s",
-				session.ErrNotReached, strings.Join(missing, ", ")),
-			"repeat the command when they are back, or run {}. A keeper that you skip must be issued again",
-			problem.Here("secgossip pki rotate --without {1}", strings.Join(missing, ",")))
-	}
-	if r.Stolen.IsNewestIn(next.Trust) {
-		return nil, problem.New(errors.New("this rotation began before the theft, so the thief has its key too"),
-			"run {} with the passphrase of that key", problem.Here("secgossip pki rotate"))
-	}
-	done := lists.NamesWhere(members, func(m rootkey.Member) (string, bool) { return m.Node, m.IsDone() })
-	missing, err := r.lastList(home).Sign(ctx, s, next, done)
+// executeLastList shows the plan for the last trust list, and executes it unless this is a dry run.
+func (r *rootRotation) executeLastList(
+	ctx context.Context, home homedir.Home, eviction problem.Fix,
+) (result *trustlist.RootResult, err error) {
+	replacement := r.e.newReplacement(home)
+	replacement.IsRestart = r.isRepeat
+	replacement.Rotation.SkippedNodes = r.SkippedNodes
+	last, err := replacement.PlanLastList(ctx, r.e.connect)
 	if err != nil {
 		return nil, err
 	}
-	missing = append(missing, lists.NamesWhere(members, func(m rootkey.Member) (string, bool) {
-		return m.Node, !m.IsDone() && !slices.Contains(r.SkippedNodes, m.Node)
-	})...)
-	missing = lists.Convert(missing, term.SafeText)
-	return newRootView(next.Trust, members, missing), newFollowersError(missing)
+	defer last.Close()
+	if evicted := last.RemoveEvicted(); len(evicted) > 0 {
+		r.e.warn("these hosts were evicted after the trust list, and stay out: {}", strings.Join(evicted, ", "))
+		r.e.warn("if the thief has evicted a host, press Ctrl-C, and add --stay NAME to {}", eviction)
+	}
+	if err := showLastList(ctx, r.e.stderr, last); err != nil {
+		return nil, err
+	}
+	err = r.e.withRoot(ctx, home, r.root, func(askOld homedir.Passphrase) (err error) {
+		order := last.NewRootOrder()
+		if err := home.CheckSuccession(order); err != nil {
+			return err
+		}
+		if r.isDryRun {
+			result = &trustlist.RootResult{Trust: order.Trust, Members: last.Members}
+			return nil
+		}
+		result, err = last.Execute(ctx, askOld, r.askNewPassphrase(ctx, home, order))
+		return err
+	})
+	return result, err
 }
 
-// addStolenRootWarning adds a warning to v if this home has not finished the replacement of a stolen root key.
-func (e *env) addStolenRootWarning(v *cluster.Health) {
-	home, err := e.home()
+// showLastList prints the hosts that stay, and the clients, values and bans that are newer than the first list.
+func showLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) error {
+	s := last.Session
+	// An empty request returns the values, as for the plan of the first list.
+	stored, err := rpc.CallWithTimeout(ctx, s.Timeout, s.TakeTrustList, new(secgossipv1.TakeTrustListRequest))
 	if err != nil {
-		return // the session has reported that
+		return s.ExplainCallError(err)
 	}
-	if stolen, _ := home.ReadStolenRoot(); stolen != nil { // `pki rotate` reports a damaged file
-		v.Warnings = slices.Insert(v.Warnings, 0, doctor.NewStatusFinding(problem.RootStolen.New()))
+	view := &theftView{Values: lists.Convert(stored.GetValues(), newValueView), laptopClient: string(s.Operator.Name)}
+	for _, ban := range last.Revocations {
+		if ban.GetVerb() == "ban" {
+			view.addCancellation(cancelledView{
+				Kind: kindText(ban.GetClient()), Name: ban.GetName(), Verb: ban.GetVerb(),
+				KnownSince: ban.GetIssued().AsTime(), SignedBy: ban.GetKeeper(), Reason: ban.GetReason(),
+			}, "")
+		}
 	}
+	// Only an upgraded keeper lists clients.
+	enrolled, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListEnrollments, new(secgossipv1.ListEnrollmentsRequest))
+	for _, client := range enrolled.GetEnrollments() {
+		if client.GetClient() && !client.GetRevoked() {
+			view.InvalidatedIdentities = append(view.InvalidatedIdentities,
+				recoveryIdentityView{Kind: pki.KindClient.String(), Name: client.GetName()})
+		}
+	}
+	nodes := last.Rotation.Stolen.Nodes
+	names := lists.Convert(nodes, func(node homedir.ListedNode) string { return string(node.Name) })
+	fmt.Fprintf(w, "This rotation ends a theft. The new root key will keep only these hosts: %s. "+
+		"All other hosts, clients, values and bans end.\n", strings.Join(names, ", "))
+	fmt.Fprintln(w, keepPlanText)
+	view.showInvitations(w)
+	view.showValues(w)
+	view.showCancellations(w)
+	return nil
+}
+
+// viewOfReplacement returns the output for a result, or nil without a result.
+func viewOfReplacement(result *trustlist.RootResult) *rootView {
+	if result == nil {
+		return nil
+	}
+	view := newRootView(result.Trust, result.Members, result.Missing)
+	if result.IsEarlier {
+		return view.markUnchanged(noNewKeySummary)
+	}
+	return view
 }

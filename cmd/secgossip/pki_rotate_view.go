@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -39,6 +37,12 @@ func newRootView(trust *pki.Trust, members []rootkey.Member, missing []string) *
 	return view
 }
 
+// The summaries for markUnchanged.
+const (
+	dryRunSummary   = "This dry run has changed nothing"
+	noNewKeySummary = "This command has made no new root key"
+)
+
 // markUnchanged replaces the summary of a command that has neither begun nor finished a rotation.
 func (view *rootView) markUnchanged(summary string) *rootView {
 	view.IsUnchanged, view.summary = true, summary
@@ -54,11 +58,10 @@ func (view *rootView) show(w io.Writer) {
 		}))
 }
 
-// newFollowersError returns the error for members that have missed the end of a rotation, or nil.
-func newFollowersError(missing []string) error {
-	return session.SilentNodesError(missing,
-		"hosts that come back learn of it from the first member they meet. For a keeper, {}",
-		problem.RootMissed.Fix.With("NAME"))
+// newRootProgress returns a function that prints the progress of a member.
+func (e *env) newRootProgress() func(rootkey.Member) {
+	progress := term.NewProgress(e.stderr, time.Now())
+	return func(m rootkey.Member) { progress.UpdateNode(term.SafeText(m.Node), m.State, detailSuffix(m.Problem)) }
 }
 
 // describeStage returns the progress to report if the command is interrupted.

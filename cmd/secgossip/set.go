@@ -63,6 +63,7 @@ func newSetCmd(e *env) *cobra.Command {
 				return err
 			}
 		}
+		e.warnOfLastList("this value")
 		if *rolling > 0 {
 			if err := req.Check(); err != nil {
 				return fmt.Errorf("%w: %w", session.ErrUsage, err)

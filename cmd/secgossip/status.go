@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,29 +34,15 @@ func newStatusCmd(e *env) *cobra.Command {
 			if wait == "upgraded" {
 				e.awaitUpgradedAgent(cmd.Context(), deadline)
 			}
-			s, err := e.connectWithSocket()
+			warnings := e.listEmergencyWarnings()
+			view, err := e.awaitHealth(cmd.Context(), deadline, reached)
 			if err != nil {
+				for _, warning := range warnings {
+					e.warn("{}; {}", warning.Description, warning.Fix)
+				}
 				return err
 			}
-			defer s.Close()
-			view, err := cluster.WaitUntil(cmd.Context(), s, deadline, reached)
-			if own := e.socketAfter(err); own != nil {
-				defer own.Close()
-				s = own
-				view, err = cluster.WaitUntil(cmd.Context(), s, deadline, reached)
-			}
-			// The agent is reachable, but no longer trusted.
-			if err = s.ExplainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) {
-				return problem.New(fmt.Errorf("%w: %v", cluster.ErrUnhealthy, err), "{}", session.HintOf(err))
-			}
-			if err != nil {
-				return err
-			}
-			if len(view.Warnings) > 0 {
-				e.warnOfStrandedValues(cmd.Context(), s, 0)
-			}
-			e.addClientExpiryWarning(s, &view)
-			e.addStolenRootWarning(&view)
+			view.Warnings = slices.Insert(view.Warnings, 0, warnings...)
 			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.printResult(view, func(w io.Writer) { console.PrintHealth(w, view) }); err != nil {
 				return err
@@ -73,6 +60,35 @@ func newStatusCmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&wait, "wait", "", "first wait for `WHAT`: converged, upgraded, rotated or evicted=NAME")
 	return cmd
+}
+
+// awaitHealth returns the health of the cluster when it meets a condition, or at the deadline.
+func (e *env) awaitHealth(
+	ctx context.Context, deadline time.Time, reached func(cluster.Health) bool,
+) (cluster.Health, error) {
+	s, err := e.connectWithSocket()
+	if err != nil {
+		return cluster.Health{}, err
+	}
+	defer s.Close()
+	view, err := cluster.WaitUntil(ctx, s, deadline, reached)
+	if own := e.socketAfter(err); own != nil {
+		defer own.Close()
+		s = own
+		view, err = cluster.WaitUntil(ctx, s, deadline, reached)
+	}
+	// The agent is reachable, but no longer trusted.
+	if err = s.ExplainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) {
+		return view, problem.New(fmt.Errorf("%w: %v", cluster.ErrUnhealthy, err), "{}", session.HintOf(err))
+	}
+	if err != nil {
+		return view, err
+	}
+	if len(view.Warnings) > 0 {
+		e.warnOfStrandedValues(ctx, s, 0)
+	}
+	e.addClientExpiryWarning(s, &view)
+	return view, nil
 }
 
 // awaitUpgradedAgent waits until an agent with the version of this program answers, or until the deadline. It connects

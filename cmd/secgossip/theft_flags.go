@@ -68,10 +68,41 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 		}
 		theft.Without = append(theft.Without, name)
 	}
-	if c.sinceFlag != "" {
-		if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, time.Now()); err != nil {
-			return theft, fmt.Errorf("%w: --since %w", session.ErrUsage, err)
+	theft.TypedAt = time.Now()
+	if c.sinceFlag == "" {
+		return theft, nil
+	}
+	if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, theft.TypedAt); err != nil {
+		return theft, fmt.Errorf("%w: --since %w", session.ErrUsage, err)
+	}
+	_, err = scalar.ParseAge(c.sinceFlag)
+	theft.IsAge = err == nil
+	return theft, nil
+}
+
+// listArguments returns the arguments that repeat the command, without --since and the sources of passphrases.
+func (c *theftCommand) listArguments(name pki.Name) []string {
+	arguments := []string{"evict"}
+	if c.req.GetClient() {
+		arguments = append(arguments, "client")
+	}
+	arguments = append(arguments, string(name))
+	for _, flag := range []struct{ name, value string }{
+		{"--via", c.via},
+		{"--root-file", c.root.file},
+		{"--stay", strings.Join(c.keptNodes, ",")},
+		{"--without", strings.Join(c.leftOut, ",")},
+		{"--reason", c.req.GetReason()},
+	} {
+		if flag.value != "" {
+			arguments = append(arguments, flag.name, flag.value)
 		}
 	}
-	return theft, nil
+	if c.hasNewKey {
+		arguments = append(arguments, "--new-key")
+	}
+	if c.isRepeat {
+		arguments = append(arguments, "--again")
+	}
+	return arguments
 }

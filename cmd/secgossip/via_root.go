@@ -57,6 +57,9 @@ func (e *env) listOwnAgents(home homedir.Home) ([]homedir.Agent, error) {
 
 // updateAgents adds the keeper that has confirmed a trust list to the laptop's agents, and names the ended agents.
 func (c *theftCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, remote *trustlist.Remote) error {
+	if remote == nil {
+		return nil
+	}
 	e := c.e
 	if remote.Start.StartCommand != "" {
 		e.warn("{}", describeManualStart(plan.Node, remote.Start))

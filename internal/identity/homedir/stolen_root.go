@@ -3,18 +3,12 @@ package homedir
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/rootplan"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -37,15 +31,17 @@ type ListedNode struct {
 	Issuers []cose.KeyID // the issuing keys that stay; empty unless the node is a keeper
 }
 
-// Matches reports whether the node has this name and key. principalKey is a SHA-256 in hex, or empty for any key.
-func (n ListedNode) Matches(name, principalKey string) bool {
-	return string(n.Name) == name && (principalKey == "" || principalKey == fmt.Sprintf("%x", sha256.Sum256(n.Key[:])))
+// HasKey reports whether principalKey is the SHA-256 of the node's key, in hex.
+func (n ListedNode) HasKey(principalKey string) bool {
+	return principalKey == fmt.Sprintf("%x", sha256.Sum256(n.Key[:]))
 }
 
-// FindNode returns the listed node that matches a name and a key, or nil.
+// FindNode returns the listed node with a name and a key, or nil. An empty principalKey matches any key.
 func (s *StolenRoot) FindNode(name, principalKey string) *ListedNode {
-	if i := slices.IndexFunc(s.Nodes, func(n ListedNode) bool { return n.Matches(name, principalKey) }); i >= 0 {
-		return &s.Nodes[i]
+	for i, node := range s.Nodes {
+		if string(node.Name) == name && (principalKey == "" || node.HasKey(principalKey)) {
+			return &s.Nodes[i]
+		}
 	}
 	return nil
 }
@@ -55,33 +51,10 @@ func (s *StolenRoot) KeepsIssuer(id cose.KeyID) bool {
 	return slices.ContainsFunc(s.Nodes, func(n ListedNode) bool { return slices.Contains(n.Issuers, id) })
 }
 
-// ReadStolenRoot returns the progress after the theft of the root key, or nil if no step is left.
-func (h Home) ReadStolenRoot() (*StolenRoot, error) {
-	text, err := os.ReadFile(h.filePath(fileStolenRoot))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	stolen := new(StolenRoot)
-	if err := json.Unmarshal(text, stolen); err != nil {
-		return nil, problem.New(fmt.Errorf("%q is damaged: %w", h.filePath(fileStolenRoot), err),
-			"remove that file, and repeat the eviction of the stolen laptop")
-	}
-	return stolen, nil
+// StoreStolenRoot stores the progress after the theft of the root key.
+func (h Home) StoreStolenRoot(stolen *StolenRoot) error {
+	return writeTheftRecord(h.filePath(fileStolenRoot), stolen)
 }
-
-func (h Home) storeStolenRoot(stolen StolenRoot) error {
-	text, err := json.Marshal(stolen)
-	if err != nil {
-		return err
-	}
-	return disk.Write(h.filePath(fileStolenRoot), text)
-}
-
-// RemoveStolenRoot removes the progress after the theft of the root key.
-func (h Home) RemoveStolenRoot() error { return os.Remove(h.filePath(fileStolenRoot)) }
 
 // IsNewestIn reports whether the stolen root key has no successor in trust.
 func (s *StolenRoot) IsNewestIn(trust *pki.Trust) bool {

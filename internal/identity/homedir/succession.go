@@ -58,13 +58,19 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 		return problem.New(fmt.Errorf("the root key in %s was replaced by another%.0w", h, pki.ErrRootReplaced),
 			"nothing was changed; use the home or the backup that has the new root key")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
-		return problem.New(fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
-			h, ErrOtherSuccession),
-			"continue on the host where the replacement began; if its key is lost, start over with --again")
+		return h.newOtherSuccessionError()
 	case h.HasNextRoot(), h.IsRootReplacementComplete(trust) && (!order.IsRepeat || order.HasLaggingMember):
 		return nil // the call may resume a replacement
 	}
 	return checkRootLimit(trust)
+}
+
+func (h Home) newOtherSuccessionError() error {
+	return problem.New(
+		fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
+			h, ErrOtherSuccession),
+		"continue on the host where the replacement began; if its key is lost, start over with {}",
+		problem.Here("secgossip pki rotate --again"))
 }
 
 // hasReplacedRoot reports whether trust no longer has the root key of this home.
@@ -208,14 +214,37 @@ func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error
 	defer locker.Destroy()
 	key, err := keyring.LoadSigningKey(h.filePath(fileNextRootKey), locker)
 	if errors.Is(err, keyring.ErrWrongKey) {
-		next := "give the passphrase that the new root was given when this began"
-		if !order.Trust.IsRootChanging() && !order.Trust.IsRootReplaced() {
-			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) +
-				" and begin again: no host has received it"
-		}
-		return nil, problem.New(fmt.Errorf("the new root: %w", err), next)
+		return nil, h.explainNewPassphrase(err, order.Trust)
 	}
 	return key, err
+}
+
+// explainNewPassphrase adds a hint to the error for a wrong passphrase of the new root key.
+func (h Home) explainNewPassphrase(err error, trust *pki.Trust) error {
+	return problem.New(fmt.Errorf("the new root: %w", err),
+		"give the passphrase that the new root was given when this began{}", h.suggestRestart(trust))
+}
+
+// SuggestRestart returns the end of a hint, with the steps for a lost passphrase of the new root key. It is empty if
+// the old key is retired.
+func (h Home) SuggestRestart() problem.Fix {
+	trust, err := h.loadTrust()
+	if err != nil {
+		return nil
+	}
+	return h.suggestRestart(trust)
+}
+
+func (h Home) suggestRestart(trust *pki.Trust) problem.Fix {
+	if !h.HasNextRoot() || h.hasReplacedRoot(trust) {
+		return nil
+	}
+	key := shell.Quote(h.filePath(fileNextRootKey))
+	if !trust.IsRootChanging() {
+		return problem.Do("; if that is lost, remove {} and begin again: no host has received it", key)
+	}
+	return problem.Do("; if that is lost, move {} out of the home, and start over with the old passphrase: {}",
+		key, problem.Here("secgossip pki rotate --again"))
 }
 
 // makeNextRoot creates the new root key and stores it in ca/next.key.age.

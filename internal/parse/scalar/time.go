@@ -6,11 +6,16 @@ import (
 	"time"
 )
 
+// ParseAge parses a duration before now, such as "24h" or "24h ago".
+func ParseAge(text string) (time.Duration, error) {
+	return ParseDuration(strings.TrimSuffix(Trim(text), " ago"))
+}
+
 // ParsePastTime parses a point in time. It accepts a date, a date with a time, or a duration before now such as
 // 24h. A date means the start of that day. The default time zone is UTC.
 func ParsePastTime(text string, now time.Time) (time.Time, error) {
 	text = Trim(text)
-	if ago, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+	if ago, err := ParseAge(text); err == nil {
 		return now.Add(-ago), nil
 	}
 	plain := strings.TrimSuffix(strings.ToUpper(text), "UTC")

@@ -58,9 +58,11 @@ func (r *Rotation) FetchProgress(
 		return nil, err
 	}
 	known := r.KnownNodes
+	isUnlisted := make(map[string]bool) // a node of the thief may reply under the name of a listed node
 	if r.Stolen != nil {
 		answer.Members = slices.DeleteFunc(answer.Members, func(m *secgossipv1.Member) bool {
-			return r.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil
+			isUnlisted[m.GetName()] = r.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil
+			return isUnlisted[m.GetName()]
 		})
 		known = lists.Convert(r.Stolen.Nodes, func(node homedir.ListedNode) string { return string(node.Name) })
 	}
@@ -105,7 +107,7 @@ func (r *Rotation) FetchProgress(
 			isReached[reply.Node] = true
 			state, err := succession.ParseState(reply.Payload)
 			i := slices.IndexFunc(members, func(m Member) bool { return m.Node == reply.Node })
-			if reply.Kind != client.Answer || err != nil || i < 0 {
+			if reply.Kind != client.Answer || err != nil || i < 0 || isUnlisted[reply.Node] {
 				return
 			}
 			members[i].report, members[i].Problem, members[i].State = &state, state.Problem, stateTrustsOldRoot

@@ -171,3 +171,20 @@ func (r *Rotation) CheckSkippedNodes(members []Member) error {
 	}
 	return nil
 }
+
+// WarnOfContinuation reports that the command uses the new root key of an earlier command.
+func (r *Rotation) WarnOfContinuation() {
+	r.Warn("this command continues the unfinished rotation, and makes no further key")
+}
+
+// AskForBackup reports that only the home has the new root key.
+func (r *Rotation) AskForBackup() {
+	r.Warn("earlier backups lack the new root key. Make a backup now: {}", problem.Here("secgossip backup FILE"))
+}
+
+// NewFollowersError returns the error for members that have missed the end of a rotation, or nil.
+func NewFollowersError(missing []string) error {
+	return session.SilentNodesError(missing,
+		"hosts that come back learn of it from the first member they meet. For a keeper, {}",
+		problem.RootMissed.Fix.With("NAME"))
+}

@@ -3,128 +3,117 @@ package trustlist
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
-
-	"connectrpc.com/connect/v2"
+	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
-// LastList is the trust list that the successor of a stolen root key signs.
-type LastList struct {
-	Home    homedir.Home
-	Stolen  *homedir.StolenRoot
-	Connect func() (*session.Session, error) // loads the home's client again
+// Replacement holds the settings for the replacement of a stolen root key.
+type Replacement struct {
+	Home       homedir.Home
+	Rotation   rootkey.Rotation
+	WorkFactor int  // of the new passphrase; 0 for the default
+	IsRestart  bool // make another key if the key of an unfinished rotation is lost
+	AfterStep  Observer
 }
 
-// RepeatHint names the command that continues after the theft of a laptop.
-const RepeatHint = "run `secgossip evict client NAME --since TIME --via HOST` with the name of this home's client"
+// LastList is the plan for the trust list that the successor of a stolen root key signs. Its nodes come only from the
+// records of the home, and are in Rotation.Stolen.
+type LastList struct {
+	Replacement
+	Session     *session.Session
+	Members     []rootkey.Member
+	Revocations []*secgossipv1.Revocation // the revocations that the list will end
 
-// RemoveEvicted takes the nodes off the list that were evicted since the first list, and returns their names. The last
-// list ends all evictions, so these nodes would otherwise return. It returns an error if another list is in force.
-func (l LastList) RemoveEvicted(ctx context.Context, s *session.Session) (names []string, err error) {
-	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))
+	connect func() (*session.Session, error) // loads the home's client again
+}
+
+// PlanLastList reads the records of the home, and checks that the replacement can begin. It changes nothing. The caller
+// must close the result.
+func (r Replacement) PlanLastList(ctx context.Context, connect func() (*session.Session, error)) (*LastList, error) {
+	emergency, err := r.Home.ReadEmergency()
 	if err != nil {
 		return nil, err
 	}
-	if l.Stolen.HasOtherList(s.Operator.Trust) {
-		return nil, problem.New(errors.New("another trust list is in force, and the stolen root key still works"),
-			"the thief may have signed that list; "+RepeatHint)
+	if emergency == nil || emergency.Progress == nil {
+		return nil, errors.New("the root key is not replaced, because the eviction of the stolen laptop has stopped " +
+			"early, and the thief may still have the key of this client")
 	}
-	l.Stolen.Nodes = slices.DeleteFunc(l.Stolen.Nodes, func(node homedir.ListedNode) bool {
-		isEvicted := slices.ContainsFunc(answer.GetRevocations(), func(r *secgossipv1.Revocation) bool {
-			return r.GetVerb() != "unban" && node.Matches(r.GetName(), r.GetPrincipalKey())
-		})
-		if isEvicted {
-			names = append(names, string(node.Name))
-		}
-		return isEvicted
-	})
-	return names, nil
+	r.Rotation.Stolen = emergency.Progress
+	s, err := connect()
+	if err != nil {
+		return nil, err
+	}
+	l := &LastList{Replacement: r, Session: s, connect: connect}
+	if err := l.readCluster(ctx); err != nil {
+		l.Close()
+		return nil, s.ExplainCallError(err)
+	}
+	return l, nil
 }
 
-// Sign signs the list with the new root key, after the replacement. It waits for the nodes in waitFor, and returns
-// the nodes that have not confirmed. It returns an error if an identity or a list remains that the plan did not show.
-func (l LastList) Sign(
-	ctx context.Context, s *session.Session, next *homedir.Succession, waitFor []string,
-) (missing []string, err error) {
-	list, err := next.SignLastList(l.Stolen, func(list []byte) error {
-		_, err := callWithList(ctx, s, &secgossipv1.TakeTrustListRequest{List: list})
+// Close closes the session.
+func (l *LastList) Close() { l.Session.Close() }
+
+// readCluster fetches the members and the revocations. It returns an error if they do not allow the replacement.
+func (l *LastList) readCluster(ctx context.Context) (err error) {
+	if l.Members, err = l.Rotation.FetchProgress(ctx, l.Session); err != nil {
 		return err
-	})
-	if err != nil {
-		return nil, problem.New(
-			fmt.Errorf("the root key is new, but identities that the thief has just made may work: %w", err), RepeatHint)
 	}
-	err = session.Use(l.Connect, func(s *session.Session) error {
-		spread, err := callWithList(ctx, s, &secgossipv1.TakeTrustListRequest{List: list, WaitFor: waitFor})
-		if err != nil {
-			return err
-		}
-		missing = slices.Concat(spread.GetMissing(), spread.GetOlder())
-		return l.checkRemainders(ctx, s)
-	})
-	if err != nil {
-		return missing, err
+	if err := l.Rotation.CheckSkippedNodes(l.Members); err != nil {
+		return err
 	}
-	return missing, l.Home.RemoveStolenRoot()
+	if err := l.readRevocations(ctx); err != nil {
+		return err
+	}
+	if l.Rotation.Stolen.HasOtherList(l.Session.Operator.Trust) {
+		return problem.New(errors.New("another trust list is in force, and the stolen root key still works"),
+			"the thief may have signed that list, so repeat the eviction")
+	}
+	return nil
 }
 
-// checkRemainders returns an error if the agent accepts another list, keeper or client than those of the plan.
-func (l LastList) checkRemainders(ctx context.Context, s *session.Session) error {
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
-	defer cancel()
-	revocations, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
-	if err != nil {
-		return err
-	}
-	members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
-	if err != nil {
-		return err
-	}
-	enrolled, err := s.ListEnrollments(ctx, new(secgossipv1.ListEnrollmentsRequest))
-	// Only an upgraded keeper lists clients.
-	if code := connect.CodeOf(err); err != nil && code != connect.CodeFailedPrecondition &&
-		code != connect.CodeUnimplemented {
-		return err
-	}
-	others := l.findRemainders(revocations.GetTrustList(), members.GetMembers(), enrolled.GetEnrollments(),
-		s.Operator.Name)
-	if len(others) == 0 {
-		return nil
-	}
-	return problem.New(
-		fmt.Errorf("the root key is new, but the plan did not show these: %s",
-			term.SafeText(strings.Join(others, ", "))),
-		"the thief may be root on a keeper. Evict that keeper with {}, and repeat this command",
-		problem.Here("secgossip evict NAME --since TIME --via HOST"))
+func (l *LastList) readRevocations(ctx context.Context) error {
+	s := l.Session
+	answer, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListRevocations, new(secgossipv1.ListRevocationsRequest))
+	l.Revocations = answer.GetRevocations()
+	return err
 }
 
-func (l LastList) findRemainders(
-	list *secgossipv1.TrustList, members []*secgossipv1.Member, enrolled []*secgossipv1.Enrollment, own pki.Name,
-) (others []string) {
-	if len(list.GetIds()) != 1 {
-		others = append(others, "another trust list")
+// RemoveEvicted takes the nodes off the list that were evicted since the first list, and returns their names. The last
+// list ends all evictions, so these nodes would otherwise return. The operator must see the names before Execute.
+func (l *LastList) RemoveEvicted() []string {
+	names := l.listEvicted()
+	l.Rotation.Stolen.Nodes = slices.DeleteFunc(l.Rotation.Stolen.Nodes, l.isEvicted)
+	return names
+}
+
+func (l *LastList) listEvicted() []string {
+	return lists.NamesWhere(l.Rotation.Stolen.Nodes, func(node homedir.ListedNode) (string, bool) {
+		return string(node.Name), l.isEvicted(node)
+	})
+}
+
+func (l *LastList) isEvicted(node homedir.ListedNode) bool {
+	return slices.ContainsFunc(l.Revocations, func(r *secgossipv1.Revocation) bool {
+		return revokesNode(r, node, l.Session.Operator.Trust.MarkedSince())
+	})
+}
+
+// revokesNode reports whether a revocation covers a node that has been on the trust list since listedAt. An unban
+// counts too, because the identities from before the unban stay revoked.
+func revokesNode(r *secgossipv1.Revocation, node homedir.ListedNode, listedAt time.Time) bool {
+	if node.HasKey(r.GetPrincipalKey()) {
+		return true
 	}
-	for _, m := range members {
-		if m.GetStatus() == string(secgossip.StatusAlive) &&
-			l.Stolen.FindNode(m.GetName(), m.GetPrincipalKey()) == nil {
-			others = append(others, "node "+m.GetName())
-		}
-	}
-	for _, e := range enrolled {
-		if e.GetClient() && !e.GetRevoked() && e.GetName() != string(own) {
-			others = append(others, "client "+e.GetName())
-		}
-	}
-	return others
+	// The first list comes with the evictions of former hosts, whose names may be in use again.
+	isLater := r.GetBefore().AsTime().After(listedAt)
+	return !r.GetClient() && r.GetName() == string(node.Name) && (isLater || r.GetPrincipalKey() == "")
 }

@@ -7,8 +7,13 @@
 //  3. The member spreads the list. It becomes a keeper if no keeper stays.
 //  4. An agent confirms which nodes have the list.
 //
-// The member is the [Local] host, or the [Remote] host of --via. If the root key is stolen too, its successor must
-// then call [SignLastList].
+// The member is the [Local] host, or the [Remote] host of --via. If the root key is stolen too, the home records
+// the emergency before step 3, and the nodes of the list after it. Two more steps follow, which use only these records:
+//
+//  5. [Replacement.PlanLastList] checks that the list is still in force.
+//  6. [LastList.Execute] replaces the root key, signs the same nodes with the new key, and removes the records.
+//
+// The command may stop after each [Step], and the same command then finishes the procedure.
 package trustlist
 
 import (
@@ -43,19 +48,26 @@ type Member interface {
 		*secgossipv1.TakeTrustListResponse, error)
 }
 
+// Request holds the operator's command.
+type Request struct {
+	homedir.Theft
+	IsLaptop  bool     // the laptop is stolen, so Plan.Execute also replaces the root key
+	Arguments []string // the arguments that repeat the command, without --since
+}
+
 // Plan is a trust list that is not signed yet.
 type Plan struct {
 	*homedir.Recovery
 	Lines  []rootplan.Line      // the items that the root key will sign
 	Values []*secgossipv1.Value // the values that the member stores
 
-	theft  homedir.Theft
-	member Member
+	request Request
+	member  Member
 }
 
 // NewPlan returns the plan for a theft. It changes nothing.
-func NewPlan(ctx context.Context, member Member, theft homedir.Theft) (*Plan, error) {
-	recovery, values, err := member.readRecords(ctx, theft)
+func NewPlan(ctx context.Context, member Member, request Request) (*Plan, error) {
+	recovery, values, err := member.readRecords(ctx, request.Theft)
 	if errors.Is(err, homedir.ErrNoRecords) {
 		return nil, problem.New(err, "use a host that has been a member for longer, or name the hosts that stay: "+
 			"--stay NAME,NAME instead of --since")
@@ -63,8 +75,32 @@ func NewPlan(ctx context.Context, member Member, theft homedir.Theft) (*Plan, er
 	if err != nil {
 		return nil, err
 	}
+	if request.IsLaptop {
+		if err := recovery.CheckRootReplacement(); err != nil {
+			return nil, err
+		}
+	}
 	lines := recovery.Describe(time.Now())
-	return &Plan{Recovery: recovery, Lines: lines, Values: values, theft: theft, member: member}, nil
+	return &Plan{Recovery: recovery, Lines: lines, Values: values, request: request, member: member}, nil
+}
+
+// FormatSince returns the absolute time that --since stands for, with the precision of the records. It is empty without
+// --since.
+func (p *Plan) FormatSince() string {
+	if p.SafeUntil.IsZero() {
+		return ""
+	}
+	return p.SafeUntil.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+}
+
+// FormatCommand returns the command that repeats the plan at any later time.
+func (p *Plan) FormatCommand() problem.Fix { return formatCommand(p.listArguments()) }
+
+func (p *Plan) listArguments() []string {
+	if p.SafeUntil.IsZero() {
+		return p.request.Arguments
+	}
+	return append(slices.Clone(p.request.Arguments), "--since", p.FormatSince())
 }
 
 // Check returns the reason why the root key must not sign the plan, or nil.
@@ -72,7 +108,7 @@ func (p *Plan) Check() error {
 	if err := p.checkStolenNodeEnds(); err != nil {
 		return err
 	}
-	if err := p.checkKeepersAreDecided(); err != nil {
+	if err := p.checkEvictionsAreDecided(); err != nil {
 		return err
 	}
 	return p.member.checkPlan(p)
@@ -80,10 +116,10 @@ func (p *Plan) Check() error {
 
 // checkStolenNodeEnds returns an error if a later node with the stolen name stays, and --stay does not name it.
 func (p *Plan) checkStolenNodeEnds() error {
-	name := p.theft.Name
+	name := p.request.Name
 	isNamed := func(text string) bool { return strings.Split(text, "=")[0] == string(name) }
 	staysValid := func(line rootplan.Line) bool { return line.Action == rootplan.Stays && line.Name == string(name) }
-	if slices.ContainsFunc(p.theft.Stay, isNamed) || !slices.ContainsFunc(p.Lines, staysValid) {
+	if slices.ContainsFunc(p.request.Stay, isNamed) || !slices.ContainsFunc(p.Lines, staysValid) {
 		return nil
 	}
 	return problem.New(
@@ -92,26 +128,36 @@ func (p *Plan) checkStolenNodeEnds() error {
 		"if the new {} was stolen too, add --again. To keep it, add --stay {}", name, name)
 }
 
-// checkKeepersAreDecided returns an error if the attacker may have locked out a keeper that no flag names.
-func (p *Plan) checkKeepersAreDecided() error {
+// checkEvictionsAreDecided returns an error if an evicted node would return, and only the operator can decide on that.
+func (p *Plan) checkEvictionsAreDecided() error {
 	if len(p.Undecided) == 0 {
 		return nil
 	}
 	names := strings.Join(lists.Convert(p.Undecided, func(name pki.Name) string { return string(name) }), ",")
 	return problem.New(
-		fmt.Errorf("%w, because an evicted keeper would return: %s", homedir.ErrTheft,
+		fmt.Errorf("%w, because an evicted %s would return: %s", homedir.ErrTheft, p.describeUndecidedKind(),
 			strings.Join(lists.Convert(p.Undecided, p.describeEviction), ", ")),
-		"if the attacker has evicted a keeper, add --stay {}. If you have, add --without {}", names, names)
+		"if the attacker has ordered that eviction, add --stay {}. If you have, add --without {}", names, names)
 }
 
-func (p *Plan) describeEviction(keeper pki.Name) string {
+// describeUndecidedKind returns "keeper" if all undecided nodes are keepers, and otherwise "host".
+func (p *Plan) describeUndecidedKind() string {
 	for _, cancelled := range p.Cancelled {
-		if cancelled.Name == keeper {
-			return fmt.Sprintf("%s (evicted by %s at %s: %q)", keeper, term.SafeText(string(cancelled.Keeper)),
+		if cancelled.Kind == pki.KindNode && !cancelled.IsKeeper && slices.Contains(p.Undecided, cancelled.Name) {
+			return "host"
+		}
+	}
+	return "keeper"
+}
+
+func (p *Plan) describeEviction(node pki.Name) string {
+	for _, cancelled := range slices.Backward(p.Cancelled) {
+		if cancelled.Kind == pki.KindNode && cancelled.Name == node {
+			return fmt.Sprintf("%s (evicted by %s at %s: %q)", node, term.SafeText(string(cancelled.Keeper)),
 				cancelled.Since.UTC().Format(time.RFC3339), cancelled.Reason)
 		}
 	}
-	return string(keeper)
+	return string(node)
 }
 
 // isStaying reports whether a node with this name is on the list.

@@ -1,0 +1,129 @@
+package homedir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Emergency is the record that the root key is stolen. A laptop stores the record before it sends a trust list. The
+// record has its own file, because earlier releases would read an early StolenRoot as a trust list without hosts.
+// Backups omit both files.
+type Emergency struct {
+	ID        cose.KeyID // of the stolen root key
+	StartedAt time.Time  // when the first command began
+	Command   []string   // arguments of the latest command, with an absolute time; empty after an earlier release
+
+	// Progress is nil until a trust list is in force, and this home's client has a new key.
+	Progress *StolenRoot `json:"-"`
+	// IsKeyRetired is true if the new root key has replaced the stolen key, so that only the last list is missing.
+	IsKeyRetired bool `json:"-"`
+}
+
+// ReadEmergency returns the unfinished emergency of this home, or nil.
+func (h Home) ReadEmergency() (*Emergency, error) {
+	if len(h.ListEmergencyFiles()) == 0 {
+		return nil, nil
+	}
+	emergency, err := readTheftRecord[Emergency](h.filePath(fileEmergency))
+	if err != nil {
+		return nil, err
+	}
+	progress, err := readTheftRecord[StolenRoot](h.filePath(fileStolenRoot))
+	if err != nil {
+		return nil, err
+	}
+	trust, err := h.loadTrust()
+	if err != nil {
+		return nil, err
+	}
+	if progress == nil && (emergency == nil || !isTrustedRoot(trust, emergency.ID)) {
+		return nil, nil
+	}
+	if progress != nil && (emergency == nil || emergency.ID != progress.ID) {
+		// An earlier release has begun this emergency, so the list has the only date. The next signature reports
+		// an invalid list.
+		_ = trust.RestoreTrustList(progress.List)
+		emergency = &Emergency{ID: progress.ID, StartedAt: trust.MarkedSince()}
+	}
+	emergency.Progress = progress
+	emergency.IsKeyRetired = !isTrustedRoot(trust, emergency.ID)
+	return emergency, nil
+}
+
+// isTrustedRoot reports whether trust accepts new signatures of a root key.
+func isTrustedRoot(trust *pki.Trust, id cose.KeyID) bool {
+	return slices.ContainsFunc(trust.Authorities(), func(key pki.Description) bool {
+		return cose.KeyIDOf(key.Key) == id
+	})
+}
+
+// ListEmergencyFiles returns the paths of the records of an emergency that exist. The progress comes first.
+func (h Home) ListEmergencyFiles() (paths []string) {
+	for _, name := range []string{fileStolenRoot, fileEmergency} {
+		if path := h.filePath(name); homeFileExists(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// EndEmergency removes the records of an emergency. If a crash leaves the second record, ReadEmergency ignores it.
+func (h Home) EndEmergency() error {
+	for _, path := range h.ListEmergencyFiles() {
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// StoreEmergency records that the root key is stolen. Call it before the trust list leaves this machine. The nodes that
+// the plan omits also leave the progress of an earlier command, so that no rotation lists them again.
+func (r *Recovery) StoreEmergency(command []string) error {
+	emergency := Emergency{ID: r.stolenID, StartedAt: r.startedAt, Command: command}
+	if err := writeTheftRecord(r.home.filePath(fileEmergency), &emergency); err != nil {
+		return err
+	}
+	if r.progress == nil {
+		return nil
+	}
+	r.progress.Nodes = slices.DeleteFunc(r.progress.Nodes, func(node ListedNode) bool {
+		return !slices.Contains(r.List.Nodes, pki.NodeEntry(node.Name, node.Key[:]))
+	})
+	return r.home.StoreStolenRoot(r.progress)
+}
+
+// readTheftRecord returns the content of a record, or nil if the file does not exist.
+func readTheftRecord[Record Emergency | StolenRoot](path string) (*Record, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	record := new(Record)
+	if err := json.Unmarshal(text, record); err != nil {
+		return nil, problem.New(fmt.Errorf("%q is damaged: %w", path, err),
+			"remove that file, and repeat the eviction of the stolen laptop. Give --since a date or a time, and no age")
+	}
+	return record, nil
+}
+
+func writeTheftRecord[Record Emergency | StolenRoot](path string, record *Record) error {
+	text, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return disk.Write(path, text)
+}
