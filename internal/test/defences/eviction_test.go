@@ -209,6 +209,13 @@ var evictionRemovals = []removal{
 		new:     "",
 	},
 	{
+		id: "K27", effect: "a repeated age readmits the attacker's hosts",
+		file: "secgossip/internal/recovery/recovery.go", test: "TestAgeOfACorrectionCountsFromTheFirstList",
+		testDir: "secgossip",
+		old: "p.countAgeFrom(p.listedAt)",
+		new: "p.countAgeFrom(time.Time{})",
+	},
+	{
 		id: "K30", effect: "a keeper that the thief has made keeps its issuing key",
 		file: "secgossip/internal/recovery/keys.go", test: "TestNoSignatureOfAStolenRootKeyIsTrusted",
 		testDir: "secgossip",

@@ -190,7 +190,7 @@ var defences = map[string]string{
 	"K29": "TestFalseRefusalsGetFewSignaturesForAValue " +
 		"TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
 	"K30": "TestNoSignatureOfAStolenRootKeyIsTrusted TestPlanNamesHostsThatTheThiefsListOmits " +
-		"TestNewRootKeyRepeatsNoListOfTheThief TestLaptopThiefEndsWithOneCommand",
+		"TestNewRootKeyRepeatsNoListOfTheThief TestLaptopThiefEndsWithOneCommand TestEmergencyCanStopAfterEachStep",
 	"K31": "TestAgentSupportsOnlyTheLinesThatItKnows TestTrustListNeverEndsTheKeyThatSignsIt " +
 		"TestListEndsNoKeyOfAnotherHolder " +
 		"TestRecordsOfAnotherClusterAreRefused TestNamesFromAHostStayOneArgument TestLargeMessagesAreRefused " +
