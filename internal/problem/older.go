@@ -71,9 +71,9 @@ func FormatSuggestion(authors []string, text string) string {
 	if len(authors) == 0 {
 		return text
 	}
-	verb, place := " suggests", " (on that host)"
+	verb, place := " suggests", " (for that host)"
 	if len(authors) > 1 {
-		verb, place = " suggest", " (on these hosts)"
+		verb, place = " suggest", " (for these hosts)"
 	}
 	text, hasPlace := strings.CutPrefix(text, Problem{Nodes: authors}.hostPrefix("on "))
 	if !hasPlace {

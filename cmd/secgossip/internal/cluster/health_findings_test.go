@@ -88,8 +88,8 @@ func TestHintOfAnotherHostIsItsSuggestion(t *testing.T) {
 	}{
 		{next: "wait", want: "wait"},
 		{isRemote: true, next: "wait", want: "a suggests: wait"},
-		{nodes: []string{"c"}, next: "on c: wait", want: "c suggests (on that host): wait"},
-		{isRemote: true, nodes: []string{"b", "c"}, next: "on b, c: wait", want: "b, c suggest (on these hosts): wait"},
+		{nodes: []string{"c"}, next: "on c: wait", want: "c suggests (for that host): wait"},
+		{isRemote: true, nodes: []string{"b", "c"}, next: "on b, c: wait", want: "b, c suggest (for these hosts): wait"},
 	} {
 		problems := []*secgossipv1.Problem{{Nodes: test.nodes, Next: test.next}}
 		view := healthOf(healthAnswers{Info: info, Problems: problems, isRemote: test.isRemote}, time.Now())

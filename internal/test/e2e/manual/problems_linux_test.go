@@ -40,7 +40,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  next: web-2 suggests \(on that host\): chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  next: web-2 suggests \(for that host\): chmod`,
 		repair:        `chmod 755 /etc/secgossip/handlers/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
