@@ -22,13 +22,17 @@ const moveProgramHint = "move the program to a folder that only root can change,
 // checkActions checks the programs of a handler's actions. These programs run with the agent's privileges, so
 // no handler may have write access to them.
 func (c Config) checkActions(s Spec) error {
+	// A writable path usually has another owner too, which would repeat the same fix.
+	if err := c.checkActionsNotWritable(s); err != nil {
+		return err
+	}
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
 		if err := checkActionPrograms(s.Settings.Actions[name]); err != nil {
 			problems = append(problems, fmt.Errorf("action %q: %w", name, err))
 		}
 	}
-	return errors.Join(append(problems, c.checkActionsNotWritable(s))...)
+	return errors.Join(problems...)
 }
 
 // checkActionsNotWritable returns an error if the path of an action's program enters a writable path of any handler.
