@@ -107,7 +107,8 @@ func (r *rootRevocation) signPlan(
 	for _, line := range r.plan {
 		if line.Action == rootplan.Returns {
 			r.e.warn("keeper {} returns with this plan, because {} has revoked it. "+
-				"To keep it out, stop before the passphrase, and run {}", term.SafeText(line.Name), r.req.GetName(),
+				"To keep it out, stop before the passphrase, and run {}. If you just did, repeat this in a minute",
+				term.SafeText(line.Name), r.req.GetName(),
 				problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
 		}
 	}
