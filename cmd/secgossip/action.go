@@ -24,19 +24,19 @@ func newActionCmd(e *env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if cmd.Flags().Changed("timeout") {
-				e.timeout = limit
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeout(ctx, limit)
 				defer cancel()
 			}
-			return e.askForAction(ctx, args[0])
+			return e.askForAction(ctx, args[0], limit)
 		},
 	}
 	cmd.Flags().DurationVar(&limit, "timeout", 0, "wait this long for the command (default: the handler's time limit)")
 	return cmd
 }
 
-func (e *env) askForAction(ctx context.Context, name string) error {
+// askForAction runs an action and prints its outcome. limit is the timeout of ctx, for the error message.
+func (e *env) askForAction(ctx context.Context, name string, limit time.Duration) error {
 	if err := action.CheckName(name); err != nil {
 		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
@@ -49,7 +49,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case errors.Is(err, action.ErrNone):
 		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", session.ErrUsage)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("action %q: not finished within %s; it is still running", name, e.timeout)
+		return fmt.Errorf("action %q: not finished within %s; it is still running", name, limit)
 	case err != nil:
 		return err
 	case outcome.Forbidden:

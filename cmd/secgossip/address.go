@@ -65,13 +65,13 @@ func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 
 // agentAddress returns the RPC address of the agent, and the source of that address for error messages. It
 // ignores inHome, the content of client/rpc-addr, if that is the default address, because new homes contain
-// the default.
-func (e *env) agentAddress(home homedir.Home, inHome string) (addr, from string, err error) {
+// the default. namedAddr is usually the value of --rpc-addr.
+func (e *env) agentAddress(home homedir.Home, namedAddr, inHome string) (addr, from string, err error) {
 	serfAddr := os.Getenv(serfAddrVariable)
 	inSettings := sync.OnceValue(func() string { return settings.RPCAddrOf(home) })
 	switch {
-	case e.rpcAddr != "":
-		addr = e.rpcAddr
+	case namedAddr != "":
+		addr = namedAddr
 	case inHome != "" && inHome != defaultRPC:
 		addr, from = inHome, "client/rpc-addr of the home"
 	case inSettings() != "":

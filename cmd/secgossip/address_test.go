@@ -40,7 +40,7 @@ func TestAgentAddressComesFromFlagThenHomeThenVariable(t *testing.T) {
 		}
 		var stderr bytes.Buffer
 		e := &env{stderr: &stderr, rpcAddr: test.flag}
-		got, from, err := e.agentAddress(at, test.client)
+		got, from, err := e.agentAddress(at, e.rpcAddr, test.client)
 		if got != test.want || (err == nil) != (test.want != "") || (from == serfAddrVariable) != (got != "" && got == test.serf && test.client != got) {
 			t.Errorf("%+v: got %q from %q, %v", test, got, from, err)
 		}

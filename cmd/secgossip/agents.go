@@ -34,27 +34,27 @@ func newAgentsCmd(e *env) *cobra.Command {
 		Use:     "agents",
 		Short:   "List the agents that this client calls",
 		Example: "  secgossip agents",
-		RunE:    e.withAgentList(func(context.Context, *agentList, []string) error { return nil }),
+		RunE:    e.withAgentList(func(context.Context, *env, *agentList, []string) error { return nil }),
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:     "add [NODE@HOST:PORT]...",
 		Short:   "Add agents, by default all keepers that answer",
 		Example: "  secgossip agents add\n  secgossip agents add web-3@192.0.2.33:7373",
 		Args:    cobra.ArbitraryArgs,
-		RunE:    e.withAgentList(e.addAgents),
+		RunE:    e.withAgentList(addAgents),
 	}, &cobra.Command{
 		Use:     "remove NODE",
 		Short:   "Stop calling the agent of a node",
 		Example: "  secgossip agents remove web-1",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE:    e.withAgentList(e.removeAgent),
+		RunE:    e.withAgentList(removeAgent),
 	})
 	return cmd
 }
 
 // withAgentList returns a RunE function that passes the agents of the home to change, and then prints them.
 func (e *env) withAgentList(
-	change func(ctx context.Context, list *agentList, args []string) error,
+	change func(ctx context.Context, e *env, list *agentList, args []string) error,
 ) func(*cobra.Command, []string) error {
 	return e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
 		if e.rpcAddr != "" {
@@ -64,7 +64,7 @@ func (e *env) withAgentList(
 		if err != nil {
 			return err
 		}
-		if err := change(cmd.Context(), list, args); err != nil {
+		if err := change(cmd.Context(), e, list, args); err != nil {
 			return err
 		}
 		return e.printAgents(cmd.Context(), list)
@@ -77,7 +77,7 @@ func (e *env) readAgentList(home homedir.Home) (*agentList, error) {
 		return nil, e.explainMissingClient(home, err)
 	}
 	operator.Key.Destroy()
-	first, _, err := e.agentAddress(home, operator.RPCAddr)
+	first, _, err := e.agentAddress(home, e.rpcAddr, operator.RPCAddr)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (e *env) printAgents(ctx context.Context, list *agentList) error {
 }
 
 // addAgents adds the agents in args, or the keepers that answer if args is empty.
-func (e *env) addAgents(ctx context.Context, list *agentList, args []string) error {
+func addAgents(ctx context.Context, e *env, list *agentList, args []string) error {
 	if len(args) == 0 {
 		keepers, err := e.fetchKeepers(ctx, list.home, list.agents)
 		if err != nil {
@@ -165,7 +165,7 @@ func (e *env) storeAddedAgents(list *agentList, added []homedir.Agent) error {
 }
 
 // removeAgent removes the agents that have the node name or the address in args. The next agent replaces a first agent.
-func (e *env) removeAgent(_ context.Context, list *agentList, args []string) (err error) {
+func removeAgent(_ context.Context, e *env, list *agentList, args []string) (err error) {
 	isNamed := func(a homedir.Agent) bool { return slices.Contains([]string{a.Node, a.Addr, a.String()}, args[0]) }
 	kept := slices.DeleteFunc(slices.Clone(list.agents), isNamed)
 	switch {

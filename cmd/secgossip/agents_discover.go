@@ -43,9 +43,9 @@ func (e *env) addKeepersToNewClient(ctx context.Context, home homedir.Home, isIs
 	if !home.HasClientAlone() || first == "" || first == defaultRPC || strings.Contains(e.rpcAddr, ",") {
 		return
 	}
-	own := *e
-	if own.rpcAddr = ""; isIssuedHere {
-		own.homeDir = "" // the hints are for the new client, on its own host
+	own := e.copyWithAddr("")
+	if isIssuedHere {
+		own = own.copyWithHome("") // the hints are for the new client, on its own host
 	}
 	list, err := own.readAgentList(home)
 	var keepers keeperHosts

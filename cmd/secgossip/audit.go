@@ -50,8 +50,7 @@ func newAuditShowCmd(e *env) *cobra.Command {
 			if !isForAllAgents && !home.HasClientAlone() {
 				return e.showAuditOfHost(cmd.Context(), filter)
 			}
-			e.isForCluster = true
-			return session.Use(e.connect, func(s *session.Session) error {
+			return session.Use(e.connectToAnyAgent, func(s *session.Session) error {
 				return e.showAuditOfAgents(cmd.Context(), s, filter)
 			})
 		}),

@@ -24,7 +24,7 @@ func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	if isRenewable {
 		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
 	}
-	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
+	left := formatRemaining(end.Sub(now).Truncate(time.Second))
 	e.warn("client {} expires in {}, at {}. {}: run {} on the laptop or a keeper",
 		c.Name, left, term.FormatDate(end), advice, problem.SecretCommand)
 }

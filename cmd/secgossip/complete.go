@@ -118,6 +118,6 @@ func (e *env) listClientNames() (names []string) {
 
 // callForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no names.
 func (e *env) callForCompletion(f func(ctx context.Context, s *session.Session) error) {
-	e.timeout = completionTimeout
-	_ = e.callWith(context.Background(), e.connectWithSocket, f)
+	quick := e.copyWithTimeout(completionTimeout)
+	_ = quick.callWith(context.Background(), quick.connectWithSocket, f)
 }

@@ -26,6 +26,22 @@ import (
 
 // connect loads the client identity from the home and returns a session with the agent.
 func (e *env) connect() (*session.Session, error) {
+	return e.openSession(e.rpcAddr, e.isForCluster)
+}
+
+// connectTo is like env.connect, with addr in the place of --rpc-addr. Hints still repeat only the user's flags.
+func (e *env) connectTo(addr string) (*session.Session, error) {
+	return e.openSession(addr, e.isForCluster)
+}
+
+// connectToAnyAgent is like env.connect, but may use any agent of the client in every command.
+func (e *env) connectToAnyAgent() (*session.Session, error) {
+	return e.openSession(e.rpcAddr, true)
+}
+
+// openSession returns a session with the agents in namedAddr, or with the agents of the home if namedAddr is empty.
+// Unless isForCluster is true, the session calls only the first agent.
+func (e *env) openSession(namedAddr string, isForCluster bool) (*session.Session, error) {
 	if e.timeout <= 0 {
 		return nil, fmt.Errorf("%w: --timeout %s: want a positive duration", session.ErrUsage, e.timeout)
 	}
@@ -41,7 +57,7 @@ func (e *env) connect() (*session.Session, error) {
 		return nil, e.explainMissingClient(home, err)
 	}
 	e.warnOfClientEnd(operator, time.Now())
-	addr, from, err := e.agentAddress(home, operator.RPCAddr)
+	addr, from, err := e.agentAddress(home, namedAddr, operator.RPCAddr)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +65,13 @@ func (e *env) connect() (*session.Session, error) {
 	if from != "" {
 		shown += " (" + from + ")"
 	}
-	agents, err := e.listAgents(operator, addr)
-	if err != nil {
-		return nil, err
+	agents := addr
+	if !isForCluster {
+		agents = firstAgentOf(addr)
+	} else if namedAddr == "" {
+		if agents, err = homedir.WithFurtherAgents(operator, addr); err != nil {
+			return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
+		}
 	}
 	if err := e.trySSHKey(home); err != nil {
 		return nil, err
@@ -61,7 +81,7 @@ func (e *env) connect() (*session.Session, error) {
 	agent.Busy = func(reason string, pause time.Duration) {
 		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", term.SafeText(reason), pause))
 	}
-	isOwn := isLocalAddress(addr) && e.rpcAddr == "" && !home.HasClientAlone()
+	isOwn := isLocalAddress(addr) && namedAddr == "" && !home.HasClientAlone()
 	s := &session.Session{
 		Client: agent, Operator: operator, Agents: agents,
 		Addr: shown, IsLocalAgent: isOwn,
@@ -227,3 +247,6 @@ func (e *env) trySSHKey(home homedir.Home) error {
 	e.hasTriedSSHKey = true
 	return home.TrySSHKey()
 }
+
+// markSSHKeyTried records that the command uses the key in ssh-agent itself, so that trySSHKey does not ask again.
+func (e *env) markSSHKeyTried() { e.hasTriedSSHKey = true }

@@ -15,7 +15,7 @@ import (
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
 	home := homedir.Home(view.Home)
 	b := &doctor.Bundle{
-		CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view,
+		CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: e.version, System: doctor.System(), Findings: view,
 	}
 	b.AddHome(home)
 	if view.Agent == "running" {

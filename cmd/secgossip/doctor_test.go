@@ -119,7 +119,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 			// find runs doctor and returns its findings, except for the stopped agent.
 			find := func() (found []doctor.Finding) {
 				out, err := sh(f.prefix + " secgossip --json --home $H doctor")
-				var view doctorView
+				var view struct{ Findings, Notes []doctor.Finding }
 				if wrong := json.Unmarshal(out, &view); wrong != nil {
 					t.Fatalf("%v, %v: %s", err, wrong, out)
 				}

@@ -31,7 +31,7 @@ type trustListView struct {
 	UnnamedKeys  uint32    `json:"unnamed_keys"`
 }
 
-func (e *env) listRevocations(ctx context.Context, s *session.Session) error {
+func (c *revokeCommand) listRevocations(ctx context.Context, s *session.Session) error {
 	answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (e *env) listRevocations(ctx context.Context, s *session.Session) error {
 			EndedIssuers: append([]string{}, list.GetEndedIssuers()...), UnnamedKeys: list.GetUnnamedKeys(),
 		}
 	}
-	return e.printResult(view, view.show)
+	return c.e.printResult(view, view.show)
 }
 
 func (view revocationListView) show(w io.Writer) {

@@ -27,7 +27,6 @@ func TestHostThatWasEnrolledAgainIsListedOnce(t *testing.T) {
 func TestTextOfAHostStaysTextInTheCommandsOfAnEviction(t *testing.T) {
 	var out strings.Builder
 	e := &env{stdout: &out, stderr: &out}
-	e.printStrandedValues([]*secgossipv1.Value{{Name: "x;id"}})
 	closed := viewOfInvitation(&secgossipv1.OpenInvitation{
 		Name: "y;id", Hosts: 2, ClosedReason: "its inviter was evicted", Replacement: "id",
 	})
@@ -35,7 +34,7 @@ func TestTextOfAHostStaysTextInTheCommandsOfAnEviction(t *testing.T) {
 	c := &revokeCommand{e: e, req: &secgossipv1.RevokeRequest{Verb: "evict", Name: "wbe-1"}}
 	c.showLikelyCommand(revokedView{SimilarName: "--with-invited"})
 	for _, want := range []string{
-		"`secgossip unset 'x;id'`", "`secgossip invite --hosts 2 'y;id'`", "Find the name with `secgossip pki list`",
+		"`secgossip invite --hosts 2 'y;id'`", "Find the name with `secgossip pki list`",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want it to contain %q", out.String(), want)

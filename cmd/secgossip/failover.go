@@ -9,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
-	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
@@ -17,21 +16,6 @@ import (
 func isClusterCommand(cmd *cobra.Command) bool {
 	name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 	return slices.Contains(session.ClusterCommands, name) || name == "handlers runs" && cmd.Flags().Changed("node")
-}
-
-// listAgents returns the agents that the command may call, as a list for client.New. addr comes from agentAddress.
-func (e *env) listAgents(operator *homedir.Client, addr string) (string, error) {
-	if !e.isForCluster {
-		return firstAgentOf(addr), nil
-	}
-	if e.rpcAddr != "" {
-		return addr, nil
-	}
-	all, err := homedir.WithFurtherAgents(operator, addr)
-	if err != nil {
-		return "", fmt.Errorf("%w: %w", session.ErrUsage, err)
-	}
-	return all, nil
 }
 
 func firstAgentOf(list string) string {

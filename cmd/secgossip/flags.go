@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -92,14 +93,20 @@ func formatDefaultDuration(text string) string {
 	return scalar.FormatDuration(d)
 }
 
+// handlerWait holds the flags of a command that waits for handlers.
+type handlerWait struct {
+	limit       time.Duration // of the wait, or of each step of a rollout
+	showsOutput bool          // --output
+}
+
 // addOutputFlag adds the flag --output.
-func (e *env) addOutputFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&e.showsOutput, "output", false, "print the output of the handlers during the wait")
+func addOutputFlag(cmd *cobra.Command, showsOutput *bool) {
+	cmd.Flags().BoolVar(showsOutput, "output", false, "print the output of the handlers during the wait")
 }
 
 // checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.
-func (e *env) checkOutputFlag(waits bool, waitFlag string) error {
-	if e.showsOutput && !waits {
+func checkOutputFlag(showsOutput, waits bool, waitFlag string) error {
+	if showsOutput && !waits {
 		return fmt.Errorf("%w: --output needs %s", session.ErrUsage, waitFlag)
 	}
 	return nil
@@ -111,4 +118,16 @@ func addNewPassphraseFlags(flags *pflag.FlagSet, source *prompt.NewSource, fileF
 	flags.StringVar(&source.File, fileFlag, "", usage)
 	flags.StringVar(&source.FileToCreate, "create-passphrase-file", "",
 		"like --"+fileFlag+", but first write a random passphrase to `FILE` if it does not exist")
+}
+
+// addGlobalFlags adds the flags that all commands have, and turns the errors of all flags into usage errors.
+func (e *env) addGlobalFlags(root *cobra.Command) {
+	flags := root.PersistentFlags()
+	flags.StringVar(&e.homeDir, "home", "", "use the identity and settings in `DIR` "+
+		"(default $SECGOSSIP_HOME, else /etc/secgossip as root, else ~/.config/secgossip)")
+	flags.StringVar(&e.rpcAddr, "rpc-addr", "",
+		"call the agent at `[NODE@]HOST:PORT`, or a list with commas (default: see secgossip agents)")
+	flags.BoolVar(&e.json, "json", false, "print the result as JSON")
+	flags.DurationVar(&e.timeout, "timeout", defaultTimeout, "wait this long for the agent")
+	root.SetFlagErrorFunc(flagError)
 }

@@ -26,9 +26,11 @@ func newGetCmd(e *env) *cobra.Command {
 	}
 	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, at most 5m or as long as --timeout")
 	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")
-	e.addOutputFlag(cmd)
+	var showsOutput bool
+	addOutputFlag(cmd, &showsOutput)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch err := e.checkOutputFlag(*wait, "--wait"); {
+		reader := valueReader{e}
+		switch err := checkOutputFlag(showsOutput, *wait, "--wait"); {
 		case err != nil:
 			return err
 		case *history && (len(args) == 0 || *wait):
@@ -36,38 +38,42 @@ func newGetCmd(e *env) *cobra.Command {
 				session.ErrUsage)
 		case *history:
 			show := func(ctx context.Context, s *session.Session) error { return e.showHistory(ctx, s, args[0]) }
-			return explainValueError(e.callWith(cmd.Context(), e.connectForValues, show), args[0])
+			return explainValueError(e.callWith(cmd.Context(), reader.connect, show), args[0])
 		case len(args) == 0 && *wait:
 			return fmt.Errorf("%w: --wait needs the name of a value", session.ErrUsage)
 		case len(args) == 0:
-			return explainValueError(e.callWith(cmd.Context(), e.connectForValues, e.listValues), "")
+			return explainValueError(e.callWith(cmd.Context(), reader.connect, reader.listValues), "")
 		case *wait:
-			limit := defaultHandlerWait
+			handlers := handlerWait{limit: defaultHandlerWait, showsOutput: showsOutput}
 			if cmd.Flags().Changed("timeout") {
-				limit, e.timeout = e.timeout, min(e.timeout, defaultTimeout)
+				handlers.limit = e.timeout
+				reader = valueReader{e.copyWithTimeout(min(e.timeout, defaultTimeout))}
 			}
-			return session.Use(e.connectForValues, func(s *session.Session) error {
-				return e.resumeValueWait(cmd.Context(), s, args[0], limit)
+			return session.Use(reader.connect, func(s *session.Session) error {
+				return e.resumeValueWait(cmd.Context(), s, args[0], handlers)
 			})
 		}
 		show := func(ctx context.Context, s *session.Session) error { return e.showValue(ctx, s, args[0]) }
-		return explainValueError(e.callWith(cmd.Context(), e.connectForValues, show), args[0])
+		return explainValueError(e.callWith(cmd.Context(), reader.connect, show), args[0])
 	}
 	return cmd
 }
 
-// connectForValues is like connect, but uses the host socket if the home has no client that may read values. Such a
+// valueReader connects to an agent and lists its values for `get`.
+type valueReader struct{ e *env }
+
+// connect is like env.connect, but uses the host socket if the home has no client that may read values. Such a
 // session sees only the progress of this host.
-func (e *env) connectForValues() (*session.Session, error) {
-	return e.connectWithGrant(rpcauth.FireEvent, rpcauth.Monitor)
+func (r valueReader) connect() (*session.Session, error) {
+	return r.e.connectWithGrant(rpcauth.FireEvent, rpcauth.Monitor)
 }
 
-func (e *env) listValues(ctx context.Context, s *session.Session) error {
+func (r valueReader) listValues(ctx context.Context, s *session.Session) error {
 	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))
 	if err != nil {
 		return err
 	}
-	e.printStrandedValues(listed.GetStranded())
+	r.e.printStrandedValues(listed.GetStranded())
 	views, rows := []*valueView{}, [][]string{{"NAME", "VALUE", "SET BY", "SET AT"}}
 	for _, v := range listed.GetValues() {
 		view := newValueView(v)
@@ -79,7 +85,7 @@ func (e *env) listValues(ctx context.Context, s *session.Session) error {
 		setAt := view.SetAt.UTC().Format(time.RFC3339)
 		rows = append(rows, []string{term.SafeText(view.Name), term.SafeText(view.Value), by, setAt})
 	}
-	return e.printResult(map[string]any{"values": views}, func(w io.Writer) {
+	return r.e.printResult(map[string]any{"values": views}, func(w io.Writer) {
 		if len(views) == 0 {
 			fmt.Fprintln(w, "No values.")
 			return
@@ -111,15 +117,16 @@ func (e *env) showValue(ctx context.Context, s *session.Session, name string) er
 }
 
 // resumeValueWait runs `get --wait`.
-func (e *env) resumeValueWait(ctx context.Context, s *session.Session, name string, limit time.Duration) error {
-	deadline := time.Now().Add(limit)
+func (e *env) resumeValueWait(ctx context.Context, s *session.Session, name string, wait handlerWait) error {
+	deadline := time.Now().Add(wait.limit)
 	value, err := cluster.AwaitCurrentValue(ctx, s, name, deadline)
 	if err != nil {
 		return explainValueError(s.ExplainCallError(err), name)
 	}
 	view := newValueView(value)
 	e.printText("%s is %s.", term.SafeText(view.Name), view.describe())
+	wait.limit = max(time.Until(deadline), min(wait.limit, time.Second))
 	return interruptibly(ctx, func(ctx context.Context) error {
-		return e.awaitValue(ctx, s, verdict.Get, value, view, max(time.Until(deadline), min(limit, time.Second)))
+		return e.awaitValue(ctx, s, verdict.Get, value, view, wait)
 	})
 }

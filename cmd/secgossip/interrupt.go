@@ -49,9 +49,13 @@ func interruptibly(ctx context.Context, wait func(context.Context) error) error 
 	return err
 }
 
-// endProcess lets the signal end the process. A shell stops its script only then, and not after an exit code.
-func (i interruptError) endProcess() {
-	if self, err := os.FindProcess(os.Getpid()); err == nil && self.Signal(i.signal) == nil {
+// endIfInterrupted lets the signal that has ended the command also end the process. A shell stops its script only
+// then, and not after an exit code.
+func (e *env) endIfInterrupted() {
+	if e.interruption.signal == 0 {
+		return
+	}
+	if self, err := os.FindProcess(os.Getpid()); err == nil && self.Signal(e.interruption.signal) == nil {
 		time.Sleep(signalDelay)
 	}
 }

@@ -132,11 +132,17 @@ func (e *env) showClosedInvitations(w io.Writer, closed []openInvitationView) {
 
 // listInvitations prints the invitations that can still be used at a keeper, and the invitations that a
 // revocation has closed.
-func (e *env) listInvitations(ctx context.Context, s *session.Session) error {
-	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
-	if err != nil {
-		return err
-	}
+func (e *env) listInvitations(ctx context.Context) error {
+	return e.callAgent(ctx, func(ctx context.Context, s *session.Session) error {
+		answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
+		if err != nil {
+			return err
+		}
+		return e.printInvitationList(answer)
+	})
+}
+
+func (e *env) printInvitationList(answer *secgossipv1.ListInvitationsResponse) error {
 	views := lists.Convert(answer.GetInvitations(), viewOfInvitation)
 	closed := lists.Convert(answer.GetClosed(), viewOfInvitation)
 	return e.printResult(map[string][]openInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {

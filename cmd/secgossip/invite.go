@@ -46,7 +46,7 @@ func newInviteCmd(e *env) *cobra.Command {
 				if len(args) > 0 {
 					return fmt.Errorf("%w: --list takes no NAME", session.ErrUsage)
 				}
-				return e.callAgent(cmd.Context(), e.listInvitations)
+				return e.listInvitations(cmd.Context())
 			}
 			isKind := len(args) > 1 && args[0] == "client" && !client
 			if isKind && (len(grants) > 0 || order.isRepeat) {

@@ -16,13 +16,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
+// leaveCommand chooses the connection for `leave`.
+type leaveCommand struct{ e *env }
+
 func newLeaveCmd(e *env) *cobra.Command {
+	c := leaveCommand{e}
 	return &cobra.Command{
 		Use:     "leave",
 		Short:   "Remove the agent's host from the cluster permanently",
 		Example: "  secgossip leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session.Session) error {
+			return e.callWith(cmd.Context(), c.connect, func(ctx context.Context, s *session.Session) error {
 				if e.announceHost(s, "stopping"); s.IsClientOnly {
 					e.warn("to bring that host back, run {} there, and then {} with the address of a member",
 						problem.OnOther("systemctl start secgossip"),
@@ -45,13 +49,13 @@ func newLeaveCmd(e *env) *cobra.Command {
 	}
 }
 
-// connectToLeave returns a session with the home's client. It returns a session through the host socket if the home has
+// connect returns a session with the home's client. It returns a session through the host socket if the home has
 // no client, or if the client calls the local agent and lacks the grant.
-func (e *env) connectToLeave() (*session.Session, error) {
+func (c leaveCommand) connect() (*session.Session, error) {
 	if os.Getenv(serfAddrVariable) != "" {
-		return e.connect() // the variable may name another agent
+		return c.e.connect() // the variable may name another agent
 	}
-	return e.connectWithGrant(rpcauth.NodeLeave)
+	return c.e.connectWithGrant(rpcauth.NodeLeave)
 }
 
 // listMembersIfCutOff returns the failed members if the agent reaches no other member. No host would then

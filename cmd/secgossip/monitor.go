@@ -28,7 +28,7 @@ func newMonitorCmd(e *env) *cobra.Command {
 				error) {
 				return s.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: strings.ToLower(least.String())})
 			}
-			return followStream(cmd.Context(), e, open, e.showLog)
+			return followStream(cmd.Context(), e, open, showLog)
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info",
@@ -36,7 +36,7 @@ func newMonitorCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) showLog(batch *secgossipv1.StreamLogsResponse) error {
+func showLog(e *env, batch *secgossipv1.StreamLogsResponse) error {
 	if n := batch.GetDropped(); n > 0 {
 		fmt.Fprintf(e.stderr, "secgossip: %d lines were lost because they were not read in time\n", n)
 	}

@@ -15,17 +15,15 @@ import (
 func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
-		e := &env{stdout: &out}
-		new(env).showHandlers(&out, []handlerView{{Name: text, User: text, Filters: []string{text}, Program: text, DegradedReason: text, MissingLayers: []string{text}}}, 0)
-		heads := 3 // the heading, the handler and the missing layers
-		showReload(&out, []reloadRow{{"handler added", []string{text}}})
-		heads++
-		showRun(&out, cluster.Run{Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text, Stdout: []byte(text), Stderr: []byte(text)})
-		heads++
-		if _, err := e.stdout.Write([]byte(formatRecord(cluster.Event{Type: "user", Name: text, Principal: text, Payload: []byte(text)}) + "\n")); err != nil {
-			t.Fatal(err)
-		}
-		heads++
+		new(env).showHandlers(&out, []handlerView{{
+			Name: text, User: text, Filters: []string{text}, Program: text, DegradedReason: text,
+			MissingLayers: []string{text},
+		}}, 0)
+		showRun(&out, cluster.Run{
+			Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text,
+			Stdout: []byte(text), Stderr: []byte(text),
+		})
+		heads := 4 // the heading, the handler, the missing layers and the run
 		for shown := range strings.SplitSeq(strings.TrimSuffix(out.String(), "\n"), "\n") {
 			if strings.ContainsFunc(shown, func(r rune) bool { return !unicode.IsPrint(r) }) {
 				t.Errorf("%q is shown as %q", text, shown)
@@ -36,6 +34,28 @@ func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 		}
 		if heads != 0 {
 			t.Errorf("%q makes %d lines more than there are:\n%s", text, -heads, out.String())
+		}
+	}
+}
+
+// Threat C13: the name of a handler cannot control the terminal, and cannot forge a line of output.
+func TestHostileNameStaysOnePrintableLine(t *testing.T) {
+	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
+		var out bytes.Buffer
+		showReload(&out, []reloadRow{{"handler added", []string{text}}})
+		line := strings.TrimSuffix(out.String(), "\n")
+		if line == "" || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			t.Errorf("%q is shown as %q, want one printable line", text, line)
+		}
+	}
+}
+
+// Threat C13: an event cannot control the terminal, and cannot forge a line of output.
+func TestHostileEventStaysOnePrintableLine(t *testing.T) {
+	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
+		line := formatRecord(cluster.Event{Type: "user", Name: text, Principal: text, Payload: []byte(text)})
+		if line == "" || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			t.Errorf("%q is shown as %q, want one printable line", text, line)
 		}
 	}
 }

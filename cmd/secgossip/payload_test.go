@@ -65,11 +65,10 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 	} {
 		var got string
 		e := new(env)
-		root := newRootCmd(e)
-		event, _, err := root.Find([]string{"event"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		root := &cobra.Command{Use: "secgossip", SilenceUsage: true, SilenceErrors: true}
+		e.addGlobalFlags(root)
+		event := newEventCmd(e)
+		root.AddCommand(event)
 		acceptPayloadArgument(event, func(cmd *cobra.Command, name string, payload []string) error {
 			words := slices.Clone(payload)
 			for _, flag := range []string{"json", "node", "ttl", "wait"} {

@@ -17,7 +17,8 @@ const (
 	optionalPassphraseUsage = "read the root key's passphrase, if needed, from `FILE`; - for stdin"
 )
 
-func newPKICmd(e *env) *cobra.Command {
+// newPKICmd returns the command `pki` with its subcommands. rotate is `pki rotate`, which has its own package.
+func newPKICmd(e *env, rotate *cobra.Command) *cobra.Command {
 	issue := newGroupCmd("issue", "Issue an identity for a node or a client",
 		"  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
@@ -25,7 +26,7 @@ func newPKICmd(e *env) *cobra.Command {
 	return newGroupCmd("pki", "Manage certificates, tokens and the root key", "  secgossip pki list",
 		append([]*cobra.Command{
 			newPKIListCmd(e), newInspectCmd(e), newSignerCmd(e), issue, newRenewCmd(e), newMoveRootCmd(e),
-			newRotateRootCmd(e),
+			rotate,
 		}, repairs...)...)
 }
 

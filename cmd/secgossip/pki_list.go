@@ -262,7 +262,15 @@ func (v identityView) rights() string {
 // remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is
 // overdue, or if a client ends soon.
 func remainingText(v identityView) string {
-	left := time.Duration(v.SecondsLeft) * time.Second
+	text := formatRemaining(time.Duration(v.SecondsLeft) * time.Second)
+	if v.IsOverdue || v.EndsSoon {
+		text += " (!)"
+	}
+	return text
+}
+
+// formatRemaining returns the time until an expiry in days, hours or minutes.
+func formatRemaining(left time.Duration) string {
 	text := "ended"
 	switch {
 	case left >= 48*time.Hour:
@@ -271,9 +279,6 @@ func remainingText(v identityView) string {
 		text = fmt.Sprintf("%d hours", left/time.Hour)
 	case left > 0:
 		text = fmt.Sprintf("%d minutes", left/time.Minute)
-	}
-	if v.IsOverdue || v.EndsSoon {
-		text += " (!)"
 	}
 	return text
 }

@@ -21,7 +21,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
-			order := homedir.NarrowTokenOptions{ID: args[0], OnUnlisted: e.warnOfUnlistedClient}
+			order := homedir.NarrowTokenOptions{ID: args[0], OnUnlisted: e.newUnlistedWarning()}
 			if order.Grants, err = parseGrants(grants); err != nil {
 				return err
 			}

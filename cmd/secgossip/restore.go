@@ -86,7 +86,7 @@ func (e *env) restoreHome(ctx context.Context, home homedir.Home, order homedir.
 		}
 	}
 	// Later commands must call the restored host. --rpc-addr only named the host to compare settings with.
-	e.rpcAddr = ""
+	e = e.copyWithAddr("")
 	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",
 			home, term.FormatDate(restored.CreatedAt), restored.Cluster)

@@ -122,10 +122,9 @@ func (r *rootRevocation) signPlan(
 // connect returns a session that avoids the agent of the revoked node, and calls the host of --via last.
 func (r *rootRevocation) connect() (*session.Session, error) {
 	e := r.e
-	defer func(typed string) { e.rpcAddr = typed }(e.rpcAddr)                // hints repeat only the user's flags
 	if list, err := e.readAgentList(r.home); err == nil && e.rpcAddr == "" { // e.connect reports the error
 		if agents := r.orderAgents(list.agents); len(agents) > 0 && !slices.Equal(agents, list.agents) {
-			e.rpcAddr = joinAgents(agents, ",")
+			return e.connectTo(joinAgents(agents, ","))
 		}
 	}
 	return e.connect()

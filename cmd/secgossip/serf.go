@@ -51,7 +51,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 		Stdout: sanitizeIfTerminal(e.stdout),
 		Stderr: e.stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
-			e.rpcAddr = addr
+			e = e.copyWithAddr(addr) // also for Hint
 			open := e.connect
 			if (args[0] == "members" || args[0] == "info") && e.isHandlerWithoutClient() {
 				open = openSnapshot
@@ -137,7 +137,7 @@ func (e *env) serfAgent(flags config.Config, handlerFlags settings.Values, files
 	}()
 	fmt.Fprintln(log, "==> Starting Serf agent...")
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
-	err = agent.Run(release(), home, all, agent.Source{Reread: reread}, log, signals)
+	err = agent.Run(e.version, home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
 		fmt.Fprintf(log, "==> %s\n", term.SafeLines(rpc.ErrorText(err)))
 		if hint := session.HintOf(err); hint != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +33,7 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 }
 
 func newSetCmd(e *env) *cobra.Command {
-	var wait bool
+	var waits, showsOutput bool
 	cmd := &cobra.Command{
 		Use:     "set NAME VALUE",
 		Short:   "Set a value for the handlers of present and later hosts",
@@ -43,20 +42,20 @@ func newSetCmd(e *env) *cobra.Command {
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the handlers, and show the result on each host")
+	cmd.Flags().BoolVar(&waits, "wait", false, "wait for the handlers, and show the result on each host")
 	rolling := addRollingFlag(cmd)
-	e.addOutputFlag(cmd)
+	addOutputFlag(cmd, &showsOutput)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := checkRollingFlag(cmd, *rolling); err != nil {
 			return err
 		}
-		if err := e.checkOutputFlag(wait || *rolling > 0, "--wait or --rolling"); err != nil {
+		if err := checkOutputFlag(showsOutput, waits || *rolling > 0, "--wait or --rolling"); err != nil {
 			return err
 		}
 		if *limit <= 0 {
 			return fmt.Errorf("%w: --timeout %s: want a positive duration", session.ErrUsage, *limit)
 		}
-		e.timeout = min(e.timeout, *limit)
+		wait := handlerWait{limit: *limit, showsOutput: showsOutput}
 		req := rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}
 		if args[1] == "-" && cmd.ArgsLenAtDash() < 0 {
 			if req.Text, err = e.readValueText(); err != nil {
@@ -64,20 +63,21 @@ func newSetCmd(e *env) *cobra.Command {
 			}
 		}
 		e.warnOfLastList("this value")
+		open := e.copyWithTimeout(min(e.timeout, *limit)).connect
 		if *rolling > 0 {
 			if err := req.Check(); err != nil {
 				return fmt.Errorf("%w: %w", session.ErrUsage, err)
 			}
-			return session.Use(e.connect, func(s *session.Session) error {
+			return session.Use(open, func(s *session.Session) error {
 				return interruptibly(cmd.Context(), func(ctx context.Context) error {
-					return e.setRolling(ctx, s, req, *rolling, *limit)
+					return e.setRolling(ctx, s, req, *rolling, wait)
 				})
 			})
 		}
-		if !wait {
-			*limit = 0
+		if !waits {
+			wait.limit = 0
 		}
-		return e.changeValue(cmd.Context(), req, *limit)
+		return e.changeValue(cmd.Context(), open, req, wait)
 	}
 	return cmd
 }
@@ -96,12 +96,12 @@ func (e *env) readValueText() ([]byte, error) {
 	return text, err
 }
 
-// changeValue sets or unsets a value and prints the result. If wait is positive, it waits for the handlers.
-func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait time.Duration) error {
+// changeValue sets or unsets a value and prints the result. With a positive wait.limit, it waits for the handlers.
+func (e *env) changeValue(ctx context.Context, open func() (*session.Session, error), req rpcauth.ValueRequest, wait handlerWait) error {
 	if err := req.Check(); err != nil {
 		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
-	s, err := e.connect()
+	s, err := open()
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	view := newValueView(answer.GetValue())
 	view.ReplacedValue, view.OlderNodes = newValueView(answer.GetFormer()), answer.GetOlderNodes()
 	e.printText("%s", view.summary())
-	if wait > 0 {
+	if wait.limit > 0 {
 		return interruptibly(ctx, func(ctx context.Context) error {
 			return e.awaitValue(ctx, s, verdict.Set, answer.GetValue(), view, wait)
 		})

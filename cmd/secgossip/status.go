@@ -26,7 +26,7 @@ func newStatusCmd(e *env) *cobra.Command {
 		Short:   "Show the health of the cluster",
 		Example: "  secgossip status --wait converged --timeout 1m",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reached, err := cluster.ConditionFor(wait, release())
+			reached, err := cluster.ConditionFor(wait, e.version)
 			if err != nil {
 				return err
 			}
@@ -53,7 +53,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			case wait == "":
 				return view.AsError()
 			case !reached(view):
-				return view.TimeoutError(wait, release(), e.timeout)
+				return view.TimeoutError(wait, e.version, e.timeout)
 			}
 			return nil // the condition of --wait is met
 		},
@@ -103,7 +103,7 @@ func (e *env) awaitUpgradedAgent(ctx context.Context, deadline time.Time) {
 			s.Close()
 		}
 		isHopeless := errors.Is(err, session.ErrUsage) || session.ExitCode(err) == session.ExitForbidden
-		if view.IsUpgraded(release()) || isHopeless || !retry.Sleep(ctx, cluster.WaitPollInterval) {
+		if view.IsUpgraded(e.version) || isHopeless || !retry.Sleep(ctx, cluster.WaitPollInterval) {
 			return
 		}
 	}

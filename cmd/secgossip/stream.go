@@ -36,7 +36,7 @@ func newStreamCmd(e *env) *cobra.Command {
 				error) {
 				return s.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: filters})
 			}
-			return followStream(cmd.Context(), e, open, e.printEventRecords)
+			return followStream(cmd.Context(), e, open, printEventRecords)
 		},
 	}
 }
@@ -45,7 +45,7 @@ func newStreamCmd(e *env) *cobra.Command {
 // stdout is closed.
 func followStream[T any](
 	ctx context.Context, e *env, open func(context.Context, *session.Session) (session.Receiver[T], error),
-	show func(T) error,
+	show func(*env, T) error,
 ) error {
 	return session.Use(e.connect, func(s *session.Session) error {
 		ctx, stop := e.untilInterrupted(ctx)
@@ -57,7 +57,7 @@ func followStream[T any](
 				if ctx.Err() != nil {
 					return ctx.Err() // stdout may be closed
 				}
-				return show(batch)
+				return show(e, batch)
 			})
 		if ctx.Err() != nil {
 			return nil
@@ -95,7 +95,7 @@ func (r *renewingStream[T]) Receive() (T, error) {
 	return batch, nil
 }
 
-func (e *env) printEventRecords(batch *secgossipv1.StreamEventsResponse) error {
+func printEventRecords(e *env, batch *secgossipv1.StreamEventsResponse) error {
 	if n := batch.GetDropped(); n > 0 {
 		fmt.Fprintf(e.stderr, "secgossip: %d records were lost because they were not read in time\n", n)
 	}

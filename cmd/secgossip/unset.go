@@ -13,7 +13,8 @@ func newUnsetCmd(e *env) *cobra.Command {
 		Example: "  secgossip unset deploy",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.changeValue(cmd.Context(), rpcauth.ValueRequest{Name: args[0], Unset: true}, 0)
+			req := rpcauth.ValueRequest{Name: args[0], Unset: true}
+			return e.changeValue(cmd.Context(), e.connect, req, handlerWait{})
 		},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
@@ -18,5 +19,14 @@ func TestPrintedSetCommandSetsTheSameValue(t *testing.T) {
 		if string(got) != text || err != nil || strings.ContainsAny(command, "`\n\x1b") {
 			t.Errorf("%s sets %q (%v), want %q", command, got, err, text)
 		}
+	}
+}
+
+func TestNameOfAStrandedValueStaysTextInItsCommand(t *testing.T) {
+	var out strings.Builder
+	e := &env{stdout: &out, stderr: &out}
+	e.printStrandedValues([]*secgossipv1.Value{{Name: "x;id"}})
+	if want := "`secgossip unset 'x;id'`"; !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, want it to contain %q", out.String(), want)
 	}
 }

@@ -40,13 +40,6 @@ func (e *env) showPlan(host *via.Host, lines []rootplan.Line) {
 	}))
 }
 
-// connectTo is like connect, for one given agent.
-func (e *env) connectTo(agent homedir.Agent) (*session.Session, error) {
-	own := *e
-	own.rpcAddr = agent.String()
-	return own.connect()
-}
-
 func (e *env) listOwnAgents(home homedir.Home) ([]homedir.Agent, error) {
 	list, err := e.readAgentList(home)
 	if err != nil {
@@ -105,8 +98,7 @@ func (e *env) renewVia(
 		e.warn("this does not end the former key. After a theft, run {}",
 			problem.Here("secgossip evict client {1} --since TIME --via HOST", former.Subject))
 	}
-	e.isForCluster = true
-	return e.callAgent(ctx, func(ctx context.Context, s *session.Session) error {
+	return e.callWith(ctx, e.connectToAnyAgent, func(ctx context.Context, s *session.Session) error {
 		if _, err := s.Members(ctx, client.MemberFilter{}); err != nil {
 			e.warn("client {} is certified again, but its first call has failed", former.Subject)
 			return err
@@ -117,4 +109,9 @@ func (e *env) renewVia(
 				former.Subject, term.FormatDate(until))
 		})
 	})
+}
+
+// connectToAgent returns a session that calls only the given agent.
+func (c *theftCommand) connectToAgent(agent homedir.Agent) (*session.Session, error) {
+	return c.e.copyWithAddr(agent.String()).connect()
 }

@@ -27,8 +27,7 @@ type roster struct {
 
 // fetchRoster asks any agent of the client, because the first agent may be on the dead host.
 func (e *env) fetchRoster(ctx context.Context) (r roster, err error) {
-	e.isForCluster = true
-	err = e.callAgent(ctx, func(ctx context.Context, s *session.Session) error {
+	err = e.callWith(ctx, e.connectToAnyAgent, func(ctx context.Context, s *session.Session) error {
 		listed, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 		if err != nil {
 			return err
