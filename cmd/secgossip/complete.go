@@ -79,7 +79,7 @@ func (e *env) completeBannedNames() cobra.CompletionFunc {
 		e.callForCompletion(func(ctx context.Context, s *session.Session) error {
 			answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
 			names = lists.NamesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) {
-				return r.GetName(), r.GetVerb() == "ban"
+				return r.GetName(), secgossip.Verb(r.GetVerb()) == secgossip.VerbBan
 			})
 			return err
 		})

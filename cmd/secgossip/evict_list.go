@@ -52,7 +52,7 @@ func (view revocationListView) show(w io.Writer) {
 	term.WriteTable(w, term.TableOf(header, view.Revocations, func(v revocationView) []string {
 		since := v.IssuedAt.UTC().Format(time.RFC3339)
 		return []string{
-			term.SafeText(v.Name), v.Kind, term.SafeText(v.Verb), since, term.SafeText(v.Keeper),
+			term.SafeText(v.Name), v.Kind, term.SafeText(string(v.Verb)), since, term.SafeText(v.Keeper),
 			term.SafeText(v.Reason),
 		}
 	}))

@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // A keeper revokes any name, because another keeper may have issued that name. After a typo, the intended
@@ -96,7 +97,7 @@ func hasRootBan(ctx context.Context, s *session.Session, name string) bool {
 	return slices.ContainsFunc(answer.GetRevocations(), func(r *secgossipv1.Revocation) bool {
 		// The root key signs under the second name if the node itself is named root.
 		isByRoot := r.GetKeeper() == "root" || r.GetKeeper() == "the-root"
-		return isByRoot && r.GetName() == name && !r.GetClient() && r.GetVerb() == "ban"
+		return isByRoot && r.GetName() == name && !r.GetClient() && secgossip.Verb(r.GetVerb()) == secgossip.VerbBan
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // judgeRevocation prints the gaps in the agent's check, and returns the error for the exit code. isUnknown is true if
@@ -21,7 +22,7 @@ import (
 func (c *revokeCommand) judgeRevocation(
 	ctx context.Context, s *session.Session, view revokedView, isUnknown bool,
 ) error {
-	if c.req.GetVerb() == "unban" {
+	if c.verb() == secgossip.VerbUnban {
 		return view.asError()
 	}
 	c.warnOfRemainders(view)
@@ -70,7 +71,7 @@ func (c *revokeCommand) warnOfRemainders(view revokedView) {
 		e.warn("client {} stays valid. {} ends it", name, problem.Here("secgossip evict client {1}", name))
 	}
 	for _, r := range view.Revocations {
-		if r.Name == c.req.GetName() && r.Verb == "evict" && r.IssuedBefore.Sub(r.IssuedAt) > time.Second {
+		if r.Name == c.req.GetName() && r.Verb == secgossip.VerbEvict && r.IssuedBefore.Sub(r.IssuedAt) > time.Second {
 			e.warn("the name {} is free from {} UTC", name, r.IssuedBefore.Add(time.Second).UTC().Format(time.DateTime))
 			return
 		}

@@ -41,7 +41,7 @@ func (c *revokeCommand) suggestList() problem.Fix {
 
 // buildCommandFor returns the user's command with a similar name. If the name is the same, the kind was wrong.
 func (c *revokeCommand) buildCommandFor(name string) problem.Fix {
-	verb, isClient, isHost := c.req.GetVerb(), c.req.GetClient(), c.isHostOnly
+	verb, isClient, isHost := c.verb(), c.req.GetClient(), c.isHostOnly
 	if name == c.req.GetName() {
 		isClient, isHost = isHost, isClient
 	}
@@ -62,7 +62,7 @@ func cutTokenOrKey(name string) (digits string, ok bool) {
 
 // checkTokenOrKey returns an error if an unknown name holds the digits of a known key, or an ID that no token can have.
 func (c *revokeCommand) checkTokenOrKey(ctx context.Context, s *session.Session) error {
-	verb, name := c.req.GetVerb(), c.req.GetName()
+	verb, name := c.verb(), c.req.GetName()
 	digits, ok := cutTokenOrKey(name)
 	if !ok {
 		return nil

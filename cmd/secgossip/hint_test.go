@@ -79,7 +79,7 @@ func TestHintsWithTheRootKeyFitTheHome(t *testing.T) {
 		line = sampleValues.Replace(sampleVerbs.Replace("^" + line))
 		fix := problem.Here("secgossip " + formatVerb.ReplaceAllString(line, "web-2"))
 		for home, isLaptop := range map[homedir.Home]bool{laptop: true, host: false} {
-			hint := strings.Trim((&env{homeDir: string(home)}).localizeHint(fix), "`")
+			hint := strings.Trim(new(env).copyWithHome(string(home)).localizeHint(fix), "`")
 			if isForLaptop := strings.Contains(hint, "--via") || strings.Contains(hint, "rotate"); isForLaptop != isLaptop ||
 				isLaptop && strings.Contains(hint, "--root-file") {
 				t.Errorf("laptop %t: got the hint %q", isLaptop, hint)

@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // This file has the output of `pki rotate` for a stolen root key. Package trustlist has the procedure.
@@ -95,9 +96,9 @@ func showLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	}
 	view := &theftView{Values: lists.Convert(stored.GetValues(), newValueView), laptopClient: string(s.Operator.Name)}
 	for _, ban := range last.Revocations {
-		if ban.GetVerb() == "ban" {
+		if secgossip.Verb(ban.GetVerb()) == secgossip.VerbBan {
 			view.addCancellation(cancelledView{
-				Kind: kindText(ban.GetClient()), Name: ban.GetName(), Verb: ban.GetVerb(),
+				Kind: kindText(ban.GetClient()), Name: ban.GetName(), Verb: secgossip.Verb(ban.GetVerb()),
 				KnownSince: ban.GetIssued().AsTime(), SignedBy: ban.GetKeeper(), Reason: ban.GetReason(),
 			}, "")
 		}

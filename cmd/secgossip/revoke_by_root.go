@@ -41,13 +41,13 @@ func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	}
 	r := &rootRevocation{revokeCommand: c, home: home}
 	err = r.signOrder(ctx, homedir.RevokeOrder{
-		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), StateDir: dir,
+		Verb: c.verb(), Name: req.GetName(), Reason: req.GetReason(), StateDir: dir,
 	})
 	isRefused := errors.Is(err, secgossip.ErrRevoke)
 	switch {
 	case isRefused && c.via == "" && home.HasClientAlone():
 		return problem.New(err, "this home has no records of the cluster: name a member by --via")
-	case isRefused && req.GetVerb() == "unban" && !c.isHostOnly:
+	case isRefused && c.verb() == secgossip.VerbUnban && !c.isHostOnly:
 		return e.callAgent(ctx, c.revokeName) // the node has no ban, but the client may have a ban
 	case err != nil:
 		return err
@@ -109,7 +109,7 @@ func (r *rootRevocation) signPlan(
 			r.e.warn("keeper {} returns with this plan, because {} has revoked it. "+
 				"To keep it out, stop before the passphrase, and run {}. If you just did, repeat this in a minute",
 				term.SafeText(line.Name), r.req.GetName(),
-				problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+				problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 		}
 	}
 	return r.e.withRoot(ctx, r.home, r.root, func(ask homedir.Passphrase) (err error) {
@@ -148,5 +148,5 @@ func (r *rootRevocation) orderAgents(all []homedir.Agent) []homedir.Agent {
 
 // isTarget reports whether the command locks the node out.
 func (r *rootRevocation) isTarget(node string) bool {
-	return node == r.req.GetName() && r.req.GetVerb() != "unban"
+	return node == r.req.GetName() && r.verb() != secgossip.VerbUnban
 }

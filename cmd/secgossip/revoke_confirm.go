@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // The host of --via may be stolen. Its agent can drop a revocation and report success, and the host can claim the name
@@ -69,7 +70,8 @@ func (r *rootRevocation) awaitRevocation(ctx context.Context, agent homedir.Agen
 	}
 	defer probe.Close()
 	isSigned := func(one *secgossipv1.Revocation) bool {
-		hasVerb := one.GetVerb() == r.req.GetVerb() || one.GetVerb() == "ban" && r.req.GetVerb() == "evict"
+		verb := secgossip.Verb(one.GetVerb())
+		hasVerb := verb == r.verb() || verb == secgossip.VerbBan && r.verb() == secgossip.VerbEvict
 		return hasVerb && !one.GetClient() && one.GetName() == r.req.GetName() &&
 			!one.GetIssued().AsTime().Before(r.signedAt)
 	}

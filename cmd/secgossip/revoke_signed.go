@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // sendSigned sends the agent a node's revocations, which the root key has signed. Unless --host is set, it also asks
@@ -44,7 +45,7 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	}
 	view := revokedViewOf(answer)
 	view.ReturnedKeepers = r.returned
-	if req.GetVerb() != "unban" {
+	if r.verb() != secgossip.VerbUnban {
 		checkNodeName(ctx, s, &view, req.GetName())
 	}
 	var client *secgossipv1.RevokeNameResponse
@@ -57,21 +58,21 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	}
 	if clientErr != nil {
 		effect := problem.Do("a client called {} stays valid, if it exists", req.GetName())
-		if req.GetVerb() == "unban" {
+		if r.verb() == secgossip.VerbUnban {
 			effect = problem.Do("the ban of the client {} stays", req.GetName())
 		}
 		e.warn("{}: {}. Call a keeper with {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
-			problem.OnKeeper("secgossip {1} {2} --client", req.GetVerb(), req.GetName()))
+			problem.OnKeeper("secgossip {1} {2} --client", r.verb(), req.GetName()))
 	}
 	r.warnOfReturnedKeepers(former)
-	if req.GetVerb() == "evict" && !view.IsUnknown {
+	if r.verb() == secgossip.VerbEvict && !view.IsUnknown {
 		e.printText("If %s was stolen, add --since.", req.GetName())
 	}
 	invitedErr := r.checkInvited(client)
 	if r.isRecursive && clientErr != nil {
 		invitedErr = problem.New(fmt.Errorf("the identities that %s has invited stay valid", req.GetName()),
 			"call a keeper with {}",
-			problem.OnKeeper("secgossip {1} client {2} --with-invited", req.GetVerb(), req.GetName()))
+			problem.OnKeeper("secgossip {1} client {2} --with-invited", r.verb(), req.GetName()))
 	}
 	return errors.Join(invitedErr, r.confirmAtKeepers(ctx, s), r.judgeRevocation(ctx, s, view, view.IsUnknown))
 }
@@ -86,7 +87,7 @@ func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) e
 				fmt.Errorf("this would cancel the revocation of %q by %s, which the records lack",
 					one.GetName(), r.req.GetName()),
 				"nothing was revoked; use the plain {}, or name a member with current records by --via. "+
-					"After a theft, use --since", problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+					"After a theft, use --since", problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 		}
 	}
 	return nil
@@ -112,7 +113,7 @@ func (r *rootRevocation) checkUnverifiedLines(
 			fmt.Errorf("neither a signature nor the called agent supports the line `%s %s %s` from the records of %s",
 				line.Action, line.Kind, term.SafeText(line.Name), r.via),
 			"nothing was revoked; name the host of that agent by --via, or use the plain {}. "+
-				"After a theft, use --since", problem.Here("secgossip {1} {2}", r.req.GetVerb(), r.req.GetName()))
+				"After a theft, use --since", problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 	}
 	return nil
 }
@@ -137,33 +138,34 @@ func isLineKnown(line rootplan.Line, former []*secgossipv1.Revocation, members [
 }
 
 // chooseClientVerb returns the verb for the client of the name, or "" if that client needs no order.
-func (r *rootRevocation) chooseClientVerb(former []*secgossipv1.Revocation) string {
-	verb, name := r.req.GetVerb(), r.req.GetName()
+func (r *rootRevocation) chooseClientVerb(former []*secgossipv1.Revocation) secgossip.Verb {
+	verb, name := r.verb(), r.req.GetName()
 	isInForceLater := func(one *secgossipv1.Revocation) bool { // an eviction that is dated in the future acts like a ban
 		return one.GetClient() && one.GetName() == name && one.GetBefore().AsTime().After(time.Now())
 	}
 	switch {
-	case r.isHostOnly, verb == "unban" && !slices.ContainsFunc(former, isInForceLater):
+	case r.isHostOnly, verb == secgossip.VerbUnban && !slices.ContainsFunc(former, isInForceLater):
 		return ""
-	case verb == "evict" && hasBan(former, pki.KindClient, name): // a keeper refuses to evict a banned name
-		return "ban"
+	case verb == secgossip.VerbEvict && hasBan(former, pki.KindClient, name): // a keeper refuses to evict a banned name
+		return secgossip.VerbBan
 	}
 	return verb
 }
 
 func hasBan(all []*secgossipv1.Revocation, kind pki.Kind, name string) bool {
 	return slices.ContainsFunc(all, func(one *secgossipv1.Revocation) bool {
-		return one.GetClient() == (kind == pki.KindClient) && one.GetName() == name && one.GetVerb() == "ban"
+		return one.GetClient() == (kind == pki.KindClient) && one.GetName() == name &&
+			secgossip.Verb(one.GetVerb()) == secgossip.VerbBan
 	})
 }
 
 // revokeClient asks the agent to revoke the client of the name, and adds the result to the view of the node.
 func (r *rootRevocation) revokeClient(
-	ctx context.Context, s *session.Session, verb string, view *revokedView,
+	ctx context.Context, s *session.Session, verb secgossip.Verb, view *revokedView,
 ) (*secgossipv1.RevokeNameResponse, error) {
 	name := r.req.GetName()
 	answer, err := s.RevokeName(ctx, &secgossipv1.RevokeNameRequest{
-		Verb: verb, Name: name, Kind: "client", Reason: r.req.GetReason(), WithInvited: r.isRecursive,
+		Verb: string(verb), Name: name, Kind: "client", Reason: r.req.GetReason(), WithInvited: r.isRecursive,
 	})
 	if err != nil {
 		return nil, err
@@ -186,9 +188,9 @@ func (r *rootRevocation) revokeClient(
 // before the return.
 func (r *rootRevocation) warnOfReturnedKeepers(former []*secgossipv1.Revocation) {
 	for _, name := range r.returned {
-		verb := "evict"
+		verb := secgossip.VerbEvict
 		if hasBan(former, pki.KindNode, name) {
-			verb = "ban"
+			verb = secgossip.VerbBan
 		}
 		r.e.warn("{} had revoked keeper {}, which is valid again. If that revocation was right, run {}, "+
 			"which also ends any later host of this name", r.req.GetName(), term.SafeText(name),

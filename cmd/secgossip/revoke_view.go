@@ -47,14 +47,14 @@ type revokedView struct {
 
 // revocationView is one revocation in JSON output.
 type revocationView struct {
-	Verb         string    `json:"verb"`
-	Kind         string    `json:"kind"`
-	Name         string    `json:"name"`
-	PrincipalKey string    `json:"principal_key,omitempty"`
-	IssuedBefore time.Time `json:"before"`
-	Keeper       string    `json:"keeper"`
-	IssuedAt     time.Time `json:"issued"`
-	Reason       string    `json:"reason"`
+	Verb         secgossip.Verb `json:"verb"`
+	Kind         string         `json:"kind"`
+	Name         string         `json:"name"`
+	PrincipalKey string         `json:"principal_key,omitempty"`
+	IssuedBefore time.Time      `json:"before"`
+	Keeper       string         `json:"keeper"`
+	IssuedAt     time.Time      `json:"issued"`
+	Reason       string         `json:"reason"`
 }
 
 func revokedViewOf(answer *secgossipv1.RevokeResponse) revokedView {
@@ -89,7 +89,7 @@ func (e *env) warnOfStoppedMembers(ctx context.Context, s *session.Session, view
 func (e *env) showRevoked(
 	ctx context.Context, s *session.Session, view revokedView, req *secgossipv1.RevokeRequest,
 ) error {
-	e.recordChange("%s was %s", req.GetName(), pastTense(req.GetVerb()))
+	e.recordChange("%s was %s", req.GetName(), pastTense(secgossip.Verb(req.GetVerb())))
 	view.Survivors = lists.Convert(view.check.GetSurvivors(), viewOfEnrollment)
 	if view.check != nil {
 		view.SilentKeepers = view.check.GetSilent()
@@ -113,16 +113,19 @@ func (e *env) showRevoked(
 
 // describeState returns the effect of the request on its name.
 func (view *revokedView) describeState(req *secgossipv1.RevokeRequest) string {
-	isBan := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() && r.Verb == "ban" }
+	verb := secgossip.Verb(req.GetVerb())
+	isBan := func(r revocationView) bool {
+		return r.Kind == "node" && r.Name == req.GetName() && r.Verb == secgossip.VerbBan
+	}
 	switch {
 	case len(view.Survivors) > 0:
-		return "only partly " + pastTense(req.GetVerb())
-	case req.GetVerb() == "evict" && slices.ContainsFunc(view.Revocations, isBan):
+		return "only partly " + pastTense(verb)
+	case verb == secgossip.VerbEvict && slices.ContainsFunc(view.Revocations, isBan):
 		return "stays banned"
-	case req.GetVerb() == "evict" && view.IsUnknown:
+	case verb == secgossip.VerbEvict && view.IsUnknown:
 		return "unknown name, but the revocation is stored"
 	}
-	return pastTense(req.GetVerb())
+	return pastTense(verb)
 }
 
 // stateRows returns a table row for each of the nodes, which have the same state.
@@ -135,16 +138,16 @@ func writeNodeStates(w io.Writer, groups ...[][]string) {
 	term.WriteTable(w, append([][]string{{"NODE", "STATE"}}, slices.Concat(groups...)...))
 }
 
-func pastTense(verb string) string {
-	if verb == "evict" {
+func pastTense(verb secgossip.Verb) string {
+	if verb == secgossip.VerbEvict {
 		return "evicted"
 	}
-	return verb + "ned"
+	return string(verb) + "ned"
 }
 
 func viewOfRevocation(r *secgossipv1.Revocation) revocationView {
 	return revocationView{
-		Verb: r.GetVerb(), Kind: kindText(r.GetClient()), Name: r.GetName(),
+		Verb: secgossip.Verb(r.GetVerb()), Kind: kindText(r.GetClient()), Name: r.GetName(),
 		PrincipalKey: r.GetPrincipalKey(), IssuedBefore: r.GetBefore().AsTime(),
 		Keeper: r.GetKeeper(), IssuedAt: r.GetIssued().AsTime(), Reason: r.GetReason(),
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 const (
@@ -35,7 +36,7 @@ func (s Snapshot) addEvictions(past []activity.Presence) []activity.Presence {
 	for _, r := range s.Revocations {
 		p := activity.Presence{Node: term.SafeText(r.GetName()), State: activity.Evicted, Time: TimeOf(r.GetIssued())}
 		isShown := s.SeenAt.Sub(p.Time) < evictionPeriod || s.Health.IsEvicted(r.GetName())
-		if isShown && !r.GetClient() && r.GetVerb() != "unban" {
+		if isShown && !r.GetClient() && secgossip.Verb(r.GetVerb()) != secgossip.VerbUnban {
 			past = append(past, p)
 		}
 	}
@@ -52,7 +53,8 @@ func (s Snapshot) listClientEvictions() (changes []activity.Change) {
 	}
 	for _, r := range s.Revocations {
 		name, issuedAt := term.SafeText(r.GetName()), TimeOf(r.GetIssued())
-		if r.GetClient() && r.GetVerb() != "unban" && !hasRow[name] && s.SeenAt.Sub(issuedAt) < evictionPeriod {
+		endsClient := r.GetClient() && secgossip.Verb(r.GetVerb()) != secgossip.VerbUnban
+		if endsClient && !hasRow[name] && s.SeenAt.Sub(issuedAt) < evictionPeriod {
 			hasRow[name], changes = true, append(changes, activity.Change{
 				ID: "evicted-" + name, Kind: activity.KindOther, Name: "Client " + name + " was evicted",
 				Time: issuedAt, State: activity.Evicted,
