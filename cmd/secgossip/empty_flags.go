@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -18,7 +19,7 @@ var emptyTextFlags = []string{"reason", "head", "then"}
 // checkEmptyFlags returns an error if a flag that is not in emptyTextFlags has an empty value. Without this check,
 // `--node "$HOST"` would mean all hosts if the variable is unset. The agent's settings cause only a warning,
 // because an empty setting selects the default.
-func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
+func checkEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 	var empty []string
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if !slices.Contains(emptyTextFlags, flag.Name) && isEmptyFlag(flag) {
@@ -27,7 +28,7 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 	})
 	for _, name := range empty {
 		if cmd.Name() == "agent" && name != "home" {
-			e.warn(fmt.Sprintf("--%s is empty: the default applies", name))
+			e.Warn(fmt.Sprintf("--%s is empty: the default applies", name))
 			continue
 		}
 		return problem.New(fmt.Errorf("%w: --%s has an empty value", session.ErrUsage, name),

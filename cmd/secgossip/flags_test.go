@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 )
 
 func TestFlagsAcceptTheSpellingsOfSettings(t *testing.T) {
@@ -48,7 +50,7 @@ func TestEveryTypedFlagUsesTheLenientParser(t *testing.T) {
 			check(below)
 		}
 	}
-	check(newRootCmd(new(env)))
+	check(newRootCmd(new(cli.Env)))
 }
 
 func TestHelpNamesTheValueOfEveryFlagAndItsRealDefault(t *testing.T) {

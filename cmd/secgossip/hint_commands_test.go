@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 )
 
@@ -68,7 +69,7 @@ func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
 		if args[0] == "--home" {
 			args = args[2:]
 		}
-		e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard}
+		e := &cli.Env{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard}
 		root := newRootCmd(e)
 		root.SetOut(io.Discard)
 		root.SetArgs(append([]string{"--home", "FILE/home"}, args...))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -17,7 +18,7 @@ func newManCmd() *cobra.Command {
 		Use:     "man DIR",
 		Short:   "Write the manual pages of all commands",
 		Example: "  secgossip man /usr/local/share/man/man1",
-		Args:    usageArgs(cobra.ExactArgs(1)),
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
 		Hidden:  true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
@@ -44,7 +45,7 @@ func writePages(dir string, cmd *cobra.Command) error {
 // documentedCommands returns the subcommands of cmd that have a manual page.
 func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 	for _, below := range cmd.Commands() {
-		if _, hidden := below.Annotations[manPageAnnotation]; hidden || below.IsAvailableCommand() {
+		if _, hidden := below.Annotations[cli.ManPageAnnotation]; hidden || below.IsAvailableCommand() {
 			all = append(all, below)
 		}
 	}

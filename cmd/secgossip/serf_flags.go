@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
@@ -27,7 +28,7 @@ var serfFlags = []serfFlag{
 
 // normalizeFlags rewrites a command line for pflag. It adds a second dash to long flags, because scripts for
 // Serf use one dash. It also replaces the flags that only Serf has, or drops them with a warning.
-func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) {
+func normalizeFlags(e *cli.Env, root *cobra.Command, args []string) (out []string) {
 	cmd := root
 	for len(args) > 0 {
 		arg := args[0]
@@ -37,7 +38,7 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 		}
 		if !isLongFlag(arg) {
 			out = append(out, arg)
-			if cmd = subcommand(cmd, arg); cmd == nil {
+			if cmd = cli.Subcommand(cmd, arg); cmd == nil {
 				return append(out, args...) // leave the rest unchanged, because it may contain a payload
 			}
 			continue
@@ -57,11 +58,11 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 		case flag != nil || serfFlag == nil:
 			out = append(out, "--"+arg)
 		case serfFlag.hint != "":
-			e.warn(fmt.Sprintf("-%s: %s", name, serfFlag.hint))
+			e.Warn(fmt.Sprintf("-%s: %s", name, serfFlag.hint))
 		case serfFlag.replacement != "":
 			args = append([]string{serfFlag.replacement + value}, args...)
 		default:
-			e.serfFlags = append(e.serfFlags, "-"+arg)
+			e.SerfFlags = append(e.SerfFlags, "-"+arg)
 		}
 	}
 	return out
@@ -70,16 +71,6 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 // isLongFlag reports whether an argument is a flag with a name of more than one letter.
 func isLongFlag(arg string) bool {
 	return strings.HasPrefix(arg, "-") && len(strings.TrimPrefix(arg[1:], "-")) > 1
-}
-
-// subcommand returns the subcommand of cmd with the given name, or nil.
-func subcommand(cmd *cobra.Command, name string) *cobra.Command {
-	for _, below := range cmd.Commands() {
-		if below.Name() == name {
-			return below
-		}
-	}
-	return nil
 }
 
 // serfFlagOf returns the description of a flag that only Serf's version of cmd has, or nil. The flags of

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 )
 
 // version is set by `make build`.
@@ -32,17 +34,17 @@ func versionOf(module string) string {
 	return "dev" // built in a working tree
 }
 
-func newVersionCmd(e *env) *cobra.Command {
+func newVersionCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  secgossip version",
-		RunE:    func(*cobra.Command, []string) error { return e.printVersion() },
+		RunE:    func(*cobra.Command, []string) error { return printVersion(e) },
 	}
 }
 
-func (e *env) printVersion() error {
-	return e.printResult(struct {
+func printVersion(e *cli.Env) error {
+	return e.PrintResult(struct {
 		Version string `json:"version"`
 	}{release()}, func(w io.Writer) { fmt.Fprintf(w, "secgossip %s\n", release()) })
 }

@@ -1,0 +1,233 @@
+package agentlist
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// Members do not gossip their RPC addresses. A client therefore tries each keeper at its member address, with the port
+// of the client's first agent, and stores the keepers that answer there.
+
+// agentCheckTimeout limits the check of an agent. It allows for a round trip of a second.
+const agentCheckTimeout = 5 * time.Second
+
+// KeeperHosts holds the IP address of each keeper, by name.
+type KeeperHosts map[string]string
+
+// AddKeepersToNewClient adds the reachable keepers to the agent list of a new client. It does nothing if the
+// client calls its local agent, or if the user has listed the agents. An error is only a warning, because the
+// client still works.
+func AddKeepersToNewClient(ctx context.Context, e *cli.Env, home homedir.Home, isIssuedHere bool) {
+	first := home.ClientRPCAddr()
+	if !home.HasClientAlone() || first == "" || first == cli.DefaultRPC || strings.Contains(e.RPCAddr, ",") {
+		return
+	}
+	own := e.CopyWithAddr("")
+	if isIssuedHere {
+		own = own.CopyWithHome("") // the hints are for the new client, on its own host
+	}
+	list, err := Read(own, home)
+	var keepers KeeperHosts
+	switch {
+	case err != nil:
+	case isIssuedHere:
+		keepers = listLocalKeepers(ctx, e) // the client's agent may be unreachable from this host
+	default:
+		keepers, err = FetchKeepers(ctx, own, home, list.Agents)
+	}
+	if err == nil && len(keepers) > 0 {
+		err = AddKeepers(ctx, own, list, keepers)
+	}
+	if err != nil {
+		own.Warn("this client knows only one agent: {}. Later, run {} as this client",
+			term.SafeText(rpc.ErrorText(err)),
+			problem.Here("secgossip agents add"))
+	} else if len(list.Agents) > 1 {
+		own.Warn("if its first agent fails, this client calls " + term.SafeText(Join(list.Agents[1:], ", ")))
+	}
+}
+
+// listLocalKeepers returns the keepers that the agent of this host knows, or nil if that agent does not run.
+func listLocalKeepers(ctx context.Context, e *cli.Env) KeeperHosts {
+	local := e.ConnectToHost(e.HostSocket())
+	defer local.Close()
+	members, _ := local.Members(ctx, client.MemberFilter{})
+	keepers := make(KeeperHosts)
+	for _, m := range members {
+		if m.GetKeeper() && m.GetState() != string(secgossip.StateGone) &&
+			m.GetStatus() != string(secgossip.StatusEvicted) {
+			keepers[m.GetName()] = m.GetAddr()
+		}
+	}
+	return keepers
+}
+
+// FetchKeepers asks the first reachable agent for the keepers.
+func FetchKeepers(ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.Agent) (KeeperHosts, error) {
+	agent, err := OpenProbe(e, home, agents)
+	if err != nil {
+		return nil, err
+	}
+	defer agent.Close()
+	trust, err := FetchTrust(ctx, e, agent)
+	if err != nil {
+		first := &session.Session{Addr: agents[0].String(), Client: agent}
+		return nil, first.ExplainCallError(err)
+	}
+	if len(trust.GetKeepers()) == 0 {
+		e.Warn("the agent names no keeper, perhaps because it is older. Use {}",
+			problem.Here("secgossip agents add NODE@HOST:PORT"))
+	}
+	return trust.GetKeepers(), nil
+}
+
+// AddKeepers adds the keepers that answer to the list in the home, and warns of the other keepers.
+func AddKeepers(ctx context.Context, e *cli.Env, list *List, keepers KeeperHosts) error {
+	if len(keepers) > 1 && list.Agents[0].Node == "" {
+		Check(ctx, e, list.Home, list.Agents[:1]) // stores the first agent's name, to avoid a duplicate
+		list.Agents[0] = homedir.AgentAt(list.Operator, list.Agents[0].Addr)
+	}
+	var candidates, added []homedir.Agent
+	if len(keepers) > 1 || list.Agents[0].Node != "" { // otherwise the only keeper is probably the first agent
+		candidates = list.FindUnlisted(keepers)
+	}
+	for i, err := range Check(ctx, e, list.Home, candidates) {
+		if keeper := candidates[i]; err == nil {
+			added = append(added, keeper)
+		} else {
+			e.Warn("the keeper {} cannot take over for this client: {}. Open its RPC port, and run {} as this client",
+				term.SafeText(keeper.String()), session.DescribeAgentError(err),
+				problem.Here("secgossip agents add {1}", term.SafeText(keeper.String())))
+		}
+	}
+	if len(added) == 0 {
+		return nil
+	}
+	return Add(e, list, added)
+}
+
+// FindUnlisted returns the keepers that the list lacks and has room for, at the port of its first agent.
+func (list *List) FindUnlisted(keepers KeeperHosts) (unlisted []homedir.Agent) {
+	_, port, _ := net.SplitHostPort(list.Agents[0].Addr)
+	for _, name := range slices.Sorted(maps.Keys(keepers)) {
+		keeper, err := homedir.ParseAgent(name + "@" + net.JoinHostPort(keepers[name], port))
+		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
+		hasRoom := len(list.Agents)+len(unlisted) < homedir.MaxClientAgents
+		if err == nil && hasRoom && !slices.ContainsFunc(slices.Concat(list.Agents, unlisted), isListed) {
+			unlisted = append(unlisted, keeper)
+		}
+	}
+	return unlisted
+}
+
+// Check calls all agents at once as the client of a home, and returns the error of each call. It uses one client,
+// because several clients would overwrite each other's revocations.
+func Check(ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.Agent) []error {
+	if len(agents) == 0 {
+		return nil
+	}
+	all, err := OpenProbe(e, home, agents)
+	if err != nil {
+		return slices.Repeat([]error{err}, len(agents))
+	}
+	defer all.Close()
+	results := make([]error, len(agents))
+	var checks sync.WaitGroup
+	for i := range agents {
+		agentClient := all.AgentServiceClient
+		if several, ok := agentClient.(*rpc.Failover); ok {
+			agentClient = several.Clients()[i]
+		}
+		checks.Go(func() {
+			if _, results[i] = FetchTrust(ctx, e, agentClient); errors.Is(results[i], context.DeadlineExceeded) {
+				results[i] = errors.New("no answer")
+			}
+		})
+	}
+	checks.Wait()
+	return results
+}
+
+func probeTimeout(e *cli.Env) time.Duration {
+	return cmp.Or(e.DialTimeout, min(e.Timeout, agentCheckTimeout))
+}
+
+// OpenProbe returns the client of a home, for the check of some agents.
+func OpenProbe(e *cli.Env, home homedir.Home, agents []homedir.Agent) (*client.Client, error) {
+	if err := e.TrySSHKey(home); err != nil {
+		return nil, err
+	}
+	c, err := client.Open(string(home), Join(agents, ","))
+	if err == nil {
+		c.Timeout, private.Edit(c).DialTimeout = probeTimeout(e), e.DialTimeout
+	}
+	return c, err
+}
+
+// FetchTrust calls FetchTrust, the only call without side effects that needs no grant.
+func FetchTrust(ctx context.Context, e *cli.Env, agent secgossipv1connect.AgentServiceClient) (
+	*secgossipv1.FetchTrustResponse, error,
+) {
+	return rpc.CallWithTimeout(ctx, probeTimeout(e), agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
+}
+
+func Join(agents []homedir.Agent, separator string) string {
+	return strings.Join(lists.Convert(agents, homedir.Agent.String), separator)
+}
+
+// nameCheckTimeout limits the check of new agents. It is short, because an agent that is off is added anyway.
+const nameCheckTimeout = 2 * time.Second
+
+// CheckAddress returns an error for a typing mistake in the HOST:PORT of a new agent.
+func CheckAddress(addr string) error {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return err
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return errors.New("the port must be a number of at most 65535")
+	}
+	switch {
+	case host == "":
+		return errors.New("the host is missing")
+	case strings.Trim(host, "0123456789.") == "" && net.ParseIP(host) == nil:
+		return errors.New("the host is not an IP address")
+	}
+	return nil
+}
+
+// CheckNodeNames returns an error if another node answers at the address of a new agent. Such an agent would never
+// serve a call, and could replace a correct entry for that address.
+func CheckNodeNames(ctx context.Context, e *cli.Env, home homedir.Home, added []homedir.Agent) error {
+	ctx, cancel := context.WithTimeout(ctx, max(nameCheckTimeout, e.DialTimeout))
+	defer cancel()
+	for _, err := range Check(ctx, e, home, added) {
+		if errors.Is(err, client.ErrOtherNode) {
+			return problem.New(fmt.Errorf("%w: %s", session.ErrUsage, session.DescribeAgentError(err)),
+				"nothing was changed; correct the name or the address")
+		}
+	}
+	return nil
+}

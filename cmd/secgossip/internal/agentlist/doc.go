@@ -1,0 +1,2 @@
+// Package agentlist has the list of agents that a client may call.
+package agentlist

@@ -1,0 +1,78 @@
+package agentlist
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// List holds the agents of the client in a home.
+type List struct {
+	Home     homedir.Home
+	Operator *homedir.Client // without a key
+	Agents   []homedir.Agent // in the order of preference
+}
+
+func Read(e *cli.Env, home homedir.Home) (*List, error) {
+	operator, err := home.LoadClient(time.Now())
+	if err != nil {
+		return nil, e.ExplainMissingClient(home, err)
+	}
+	operator.Key.Destroy()
+	first, _, err := e.AgentAddress(home, e.RPCAddr, operator.RPCAddr)
+	if err != nil {
+		return nil, err
+	}
+	all, err := homedir.WithFurtherAgents(operator, first)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	list := &List{Home: home, Operator: operator}
+	list.Agents, err = homedir.ParseAgents(all)
+	if err == nil && list.Agents[0].Node == "" {
+		list.Agents[0] = homedir.AgentAt(operator, list.Agents[0].Addr)
+	}
+	return list, err
+}
+
+// Add appends agents to the list in the home. An agent replaces a further agent with the same address.
+func Add(e *cli.Env, list *List, added []homedir.Agent) error {
+	for _, agent := range added {
+		i := slices.IndexFunc(list.Agents, func(a homedir.Agent) bool { return a.Addr == agent.Addr })
+		switch {
+		case i < 0:
+			list.Agents = append(list.Agents, agent)
+		case i > 0:
+			list.Agents[i] = agent
+		}
+	}
+	if len(list.Agents) > homedir.MaxClientAgents {
+		return problem.New(fmt.Errorf("%w: a client has at most %d agents", session.ErrUsage, homedir.MaxClientAgents),
+			"nothing was changed; {} removes an agent", problem.Here("secgossip agents remove NODE"))
+	}
+	if err := homedir.StoreFurtherAgents(list.Operator, list.Agents[1:]); err != nil {
+		return err
+	}
+	e.RecordChange("the agents of this client were changed")
+	return nil
+}
+
+// StoreKeeper adds a keeper to the agents of a home. It replaces an agent with the same name or address.
+func StoreKeeper(e *cli.Env, home homedir.Home, keeper homedir.Agent) error {
+	list, err := Read(&cli.Env{Stderr: e.Stderr}, home) // ignores --rpc-addr
+	if err != nil || slices.Contains(list.Agents, keeper) {
+		return err
+	}
+	isFounding := home.ReadFounding().Node != "" // an agent without a name is then from a failed try
+	agents := slices.DeleteFunc(list.Agents, func(a homedir.Agent) bool {
+		isStale := home.ClientRPCAddr() == "" || isFounding && a.Node == ""
+		return a.Node == keeper.Node || a.Addr == keeper.Addr || isStale
+	})
+	agents = append(agents[:min(len(agents), homedir.MaxClientAgents-1)], keeper)
+	return homedir.StoreAllAgents(list.Operator, agents[0], agents[1:])
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+)
+
+// completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
+// offers no names and prints no error.
+const completionTimeout = time.Second
+
+// CompleteFrom returns a function that offers the results of list and no file names. A tab separates a result
+// from its description.
+func CompleteFrom(list func(args []string) []string) cobra.CompletionFunc {
+	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		return list(args), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// CompleteMembers completes the first count arguments with member names. If statuses are given, it offers
+// only members that have one of them.
+func (e *Env) CompleteMembers(count int, statuses ...string) cobra.CompletionFunc {
+	return CompleteFrom(func(args []string) []string {
+		if len(args) >= count {
+			return nil
+		}
+		return e.ListMemberNames(statuses...)
+	})
+}
+
+// CompleteNodeFlag completes the value of a flag with member names.
+func (e *Env) CompleteNodeFlag(cmd *cobra.Command, flag string) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, CompleteFrom(func([]string) []string {
+		return e.ListMemberNames()
+	})); err != nil {
+		panic("internal error: " + err.Error()) // the flag does not exist
+	}
+}
+
+func (e *Env) ListMemberNames(statuses ...string) (names []string) {
+	e.CallForCompletion(func(ctx context.Context, s *session.Session) error {
+		names = lists.NamesWhere(cluster.FetchMembers(ctx, s), func(m *secgossipv1.Member) (string, bool) {
+			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 ||
+				slices.Contains(statuses, m.GetStatus())
+		})
+		return nil
+	})
+	return names
+}
+
+// CallForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no names.
+func (e *Env) CallForCompletion(f func(ctx context.Context, s *session.Session) error) {
+	quick := e.CopyWithTimeout(completionTimeout)
+	_ = quick.CallWith(context.Background(), quick.ConnectWithSocket, f)
+}

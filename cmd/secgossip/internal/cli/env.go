@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+)
+
+// DefaultTimeout is how long commands wait for the agent.
+const DefaultTimeout = 10 * time.Second
+
+// Env holds the standard streams, the global flags and the state that all commands share. Package main sets the
+// exported fields. A command that needs another address or timeout passes it to a method such as ConnectTo.
+type Env struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Prompter       prompt.Prompter // asks for passphrases on these streams
+
+	Version string // the release number of this program
+
+	// WorkFactor is the cost of the key derivation for passphrases. Zero selects the default of package
+	// keyring. Only tests set it.
+	WorkFactor int
+	// AfterStep stops an emergency between two steps. Only tests set it.
+	AfterStep trustlist.Observer
+
+	homeDir     string        // --home
+	RPCAddr     string        // --rpc-addr
+	JSON        bool          // --json
+	Timeout     time.Duration // --timeout, or its default
+	DialTimeout time.Duration // an explicit --timeout, or zero
+	SerfFlags   []string      // agent flags that only Serf has
+
+	isForCluster bool // the command may use any agent of the client; see isClusterCommand
+
+	change       string         // description of the change that the command has made; see RecordChange
+	interruption interruptError // zero unless a signal has ended the command
+
+	hasWarnedOfEnd bool  // see warnOfClientEnd
+	hasTriedSSHKey bool  // see Env.TrySSHKey
+	isHardened     bool  // see HardenProcess
+	obstacle       error // see NodeObstacle
+}
+
+// PrepareFor sets the fields that depend on the selected command. Call it after the flags are parsed.
+func (e *Env) PrepareFor(cmd *cobra.Command) {
+	e.isForCluster = isClusterCommand(cmd)
+	if cmd.Flags().Changed("timeout") {
+		e.DialTimeout, _ = time.ParseDuration(cmd.Flag("timeout").Value.String()) // the flag is valid
+	}
+}
+
+// CopyWithAddr returns a copy of e for another --rpc-addr. A call of RecordChange on a copy does not affect e.
+func (e *Env) CopyWithAddr(addr string) *Env {
+	other := *e
+	other.RPCAddr = addr
+	return &other
+}
+
+// CopyWithHome is like CopyWithAddr, for another --home.
+func (e *Env) CopyWithHome(dir string) *Env {
+	other := *e
+	other.homeDir = dir
+	return &other
+}
+
+// CopyWithTimeout is like CopyWithAddr, for another --timeout.
+func (e *Env) CopyWithTimeout(timeout time.Duration) *Env {
+	other := *e
+	other.Timeout = timeout
+	return &other
+}
+
+// RecordChange records what the command has changed. If the result cannot be printed, the error mentions the
+// change. Otherwise a script would assume that nothing happened and run the command again.
+func (e *Env) RecordChange(format string, args ...any) { e.change = fmt.Sprintf(format, args...) }

@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// commandsWithoutCalls are the commands that do not use --rpc-addr to call an agent.
+var commandsWithoutCalls = []string{"agent", "init", "enroll"}
+
+// LocalizeHint formats a fix for the user. It adds the user's --home and --rpc-addr flags to the commands
+// for this host, so that the user can paste them. In a home without a node, it names the commands of a laptop.
+func (e *Env) LocalizeHint(fix problem.Fix) string {
+	if onLaptop := fix.ForLaptop(); !onLaptop.Equal(fix) {
+		if home, err := e.ClientHome(); err == nil && home.HasClientAlone() {
+			fix = onLaptop
+		}
+	}
+	return fix.Format(func(command string) (flags string) {
+		if e.homeDir != "" {
+			flags = "--home " + shell.Quote(e.homeDir) + " "
+		}
+		if e.RPCAddr != "" && !slices.Contains(commandsWithoutCalls, command) {
+			flags += "--rpc-addr " + shell.Quote(e.RPCAddr) + " "
+		}
+		return flags
+	})
+}
+
+// Hint is like LocalizeHint, with the arguments of problem.Do.
+func (e *Env) Hint(text string, args ...any) string { return e.LocalizeHint(problem.Do(text, args...)) }

@@ -1,0 +1,145 @@
+package cli
+
+import (
+	"crypto/fips140"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// WithHome returns a RunE function that selects the home and passes it to f.
+func (e *Env) WithHome(
+	f func(cmd *cobra.Command, args []string, home homedir.Home) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		home, err := e.Home()
+		if err != nil {
+			return err
+		}
+		return f(cmd, args, home)
+	}
+}
+
+// HomeWithStateDir returns the selected home and the state directory of its agent.
+func (e *Env) HomeWithStateDir() (home homedir.Home, dir homedir.StateDir, err error) {
+	if home, err = e.Home(); err == nil {
+		dir, err = settings.StateDirOf(home)
+	}
+	return home, dir, err
+}
+
+// lockedBuffers is the maximum number of secrets that a command holds in locked memory.
+const lockedBuffers = 16
+
+// Home returns the home that --home or the environment selects. A home contains secrets, so the method first
+// disables core dumps and tracing of this process.
+func (e *Env) Home() (homedir.Home, error) {
+	home, err := e.ClientHome()
+	if err == nil && e.obstacle != nil && !home.HasClientAlone() {
+		return "", e.obstacle
+	}
+	return home, err
+}
+
+// ClientHome is like home, but only records an obstacle that does not affect a client.
+func (e *Env) ClientHome() (homedir.Home, error) {
+	if err := e.HardenProcess(); err != nil {
+		return "", err
+	}
+	if e.homeDir != "" {
+		return homedir.Home(e.homeDir), nil
+	}
+	return homedir.Default()
+}
+
+// HardenProcess disables core dumps and tracing of this process. Further calls do nothing.
+func (e *Env) HardenProcess() error {
+	if e.isHardened {
+		return nil
+	}
+	switch err := keyring.Harden(lockedBuffers); {
+	case err == nil, errors.Is(err, errors.ErrUnsupported): // `secgossip info` shows a refused protection
+	case errors.Is(err, keyring.ErrLockedMemory): // a client locks only a few pages
+		e.obstacle = err
+	default:
+		return err
+	}
+	if fips140.Enforced() { // package hpke would loop forever on the machine key
+		e.obstacle = problem.New(fmt.Errorf("%w: GODEBUG=fips140=only forbids X25519", session.ErrUsage),
+			"remove that setting, or use fips140=on")
+	}
+	e.Prompter.Obstacle = e.obstacle // an encrypted key needs as much as the keys of a node
+	e.isHardened = true
+	return nil
+}
+
+// NodeObstacle returns the reason why this process can use only the key of a client, or nil. Call HardenProcess first.
+func (e *Env) NodeObstacle() error { return e.obstacle }
+
+// ExplainMissingClient adds a hint to the error of Home.LoadClient if the home is a file, or if the user may have added
+// or forgotten sudo. Root and other users have different default homes.
+func (e *Env) ExplainMissingClient(home homedir.Home, err error) error {
+	if info, statErr := os.Stat(string(home)); statErr == nil && !info.IsDir() {
+		return problem.New(fmt.Errorf("%q is a file, but a home is a folder", home),
+			"create the folder from that file, and use --home client. For a packed CI secret, run {}. "+
+				"For an invitation or the output of pki issue, run {}",
+			problem.Here("mkdir -m 700 client && base64 -d < {1} | tar -C client -xzo", home),
+			problem.OnOther("secgossip --home client enroll < {1}", home))
+	}
+	if !errors.Is(err, homedir.ErrMissing) || !home.IsEmpty() && !home.HasNodeAlone() {
+		return err
+	}
+	name, userHome := e.FindSudoUser()
+	switch {
+	case userHome != "":
+		return problem.New(err, DescribeClientOfUser(name, userHome))
+	case name != "":
+		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
+		return problem.New(err, "{}\n{}", next, session.HintOf(err))
+	case home.IsEmpty() && e.HasInstalledHomeOnly(home):
+		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
+			homedir.InstalledHome)
+		return problem.New(err, "{}\n{}", next, session.HintOf(err))
+	}
+	return err
+}
+
+// FindSudoUser returns the user who has run sudo without selecting a home, or "". It also returns the default home of
+// that user if the home has a client.
+func (e *Env) FindSudoUser() (name string, withClient homedir.Home) {
+	name = os.Getenv("SUDO_USER")
+	if name == "" || name == "root" || e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || os.Geteuid() != 0 {
+		return "", ""
+	}
+	if account, err := user.Lookup(name); err == nil {
+		if home := homedir.Home(filepath.Join(account.HomeDir, ".config", "secgossip")); home.HasClientAlone() {
+			return name, home
+		}
+	}
+	return name, ""
+}
+
+func DescribeClientOfUser(name string, home homedir.Home) string {
+	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(home)))
+}
+
+// HasInstalledHomeOnly reports whether the user chose no home, and homedir.InstalledHome exists. The argument is the
+// user's default home, which the caller found missing.
+func (e *Env) HasInstalledHomeOnly(at homedir.Home) bool {
+	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == homedir.InstalledHome {
+		return false
+	}
+	_, err := os.Stat(homedir.InstalledHome)
+	return err == nil
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// ReportOutcome prints the error of cmd with its hint, and returns the exit code. writeErr is the first error of a
+// write to stdout.
+func (e *Env) ReportOutcome(cmd *cobra.Command, err, writeErr error) int {
+	if err != nil {
+		e.Prompter.DiscardTypedInput()
+	}
+	if writeErr != nil {
+		err = fmt.Errorf("the result could not be written: %w", writeErr)
+		if e.change != "" {
+			err = problem.New(fmt.Errorf("%s, but %w", e.change, err), "it is done: do not run the command again")
+		}
+	}
+	if err == nil {
+		return session.ExitDone
+	}
+	code := session.ExitCode(err)
+	e.interruption, _ = errors.AsType[interruptError](err)
+	if errors.Is(err, ErrReported) {
+		return code
+	}
+	fmt.Fprintf(e.Stderr, problem.ErrorLabel+"%s\n", term.SafeLines(rpc.ErrorText(err)))
+	if hint := session.HintOf(e.explainEndedClient(err)); hint != nil {
+		fmt.Fprintf(e.Stderr, "secgossip: hint: %s\n", term.SafeLines(e.LocalizeHint(hint)))
+	} else if errors.Is(err, session.ErrUsage) {
+		fmt.Fprintf(e.Stderr, "secgossip: hint: see `%s --help`\n", cmd.CommandPath())
+	}
+	return code
+}
+
+// ErrReported is returned if a command has already printed its error.
+var ErrReported = errors.New("error already reported")

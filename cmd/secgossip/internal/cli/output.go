@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	xterm "golang.org/x/term"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// PrintResult prints v as JSON if --json is set, and otherwise calls text.
+func (e *Env) PrintResult(v any, text func(w io.Writer)) error {
+	if !e.JSON {
+		text(e.Stdout)
+		return nil
+	}
+	encoder := json.NewEncoder(e.Stdout)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(v)
+}
+
+// PrintText prints a line of the text output. It prints nothing if --json is set.
+func (e *Env) PrintText(format string, args ...any) {
+	if !e.JSON {
+		fmt.Fprintf(e.Stdout, format+"\n", args...)
+	}
+}
+
+// PrintJSON prints v if --json is set. It is for commands that print their text with PrintText.
+func (e *Env) PrintJSON(v any) error { return e.PrintResult(v, func(io.Writer) {}) }
+
+// PrintRecord prints one line of a stream: v if --json is set, and otherwise the result of text.
+func (e *Env) PrintRecord(v any, text func() string) error {
+	if e.JSON {
+		return json.NewEncoder(e.Stdout).Encode(v)
+	}
+	_, err := fmt.Fprintln(e.Stdout, text())
+	return err
+}
+
+// Warn prints a warning on stderr.
+func (e *Env) Warn(text string, args ...any) {
+	fmt.Fprintln(e.Stderr, "secgossip: "+e.Hint(text, args...))
+}
+
+// OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
+func (e *Env) OutputWidth() int {
+	fd, ok := term.TerminalOf(e.Stdout)
+	if !ok {
+		return 0
+	}
+	width, _, err := xterm.GetSize(fd)
+	if err != nil {
+		return 0
+	}
+	return width
+}
+
+// WriteNewFile creates a file with the given text. It returns an error if the file exists.
+func WriteNewFile(path, text string, mode fs.FileMode) error {
+	err := disk.WriteNew(path, []byte(text), mode)
+	if errors.Is(err, fs.ErrExist) {
+		return problem.New(fmt.Errorf("%w: %s exists", session.ErrUsage, path), "remove it first, or name another")
+	}
+	return err
+}

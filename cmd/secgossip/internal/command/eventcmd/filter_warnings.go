@@ -1,0 +1,63 @@
+package eventcmd
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// WarnOfUnmatched warns about each name and tag filter that matches no member, because a typo would otherwise
+// go unnoticed.
+func WarnOfUnmatched(e *cli.Env, members []*secgossipv1.Member, names []string, tags map[string]*regexp.Regexp) {
+	for _, name := range names {
+		if !slices.Contains(cluster.NamesOf(members), name) {
+			e.Warn(cluster.UnknownMemberText(name, members))
+		}
+	}
+	for tag, expression := range tags {
+		var values, known []string
+		for _, m := range members {
+			for name, content := range m.GetTags() {
+				known = append(known, name)
+				if name == tag {
+					values = append(values, content)
+				}
+			}
+		}
+		switch nearest := scalar.NearestWord(tag, known); {
+		case len(values) == 0 && nearest != "":
+			e.Warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, term.SafeText(nearest)))
+		case len(values) == 0:
+			e.Warn(fmt.Sprintf("no member has a tag %.64q", tag))
+		case !slices.ContainsFunc(values, expression.MatchString):
+			e.Warn(fmt.Sprintf("no member has a tag %.64q that matches", tag))
+		}
+	}
+}
+
+// warnOfNoTarget warns of the filters of an event or a query that match no member, if the client may list the members.
+func warnOfNoTarget(ctx context.Context, s *session.Session, e *cli.Env, nodes []string, tags []rpcauth.TagFilter) {
+	if len(nodes)+len(tags) == 0 || !s.IsGranted(rpcauth.MembersRead) {
+		return
+	}
+	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+	if err != nil {
+		return // the event or query was sent anyway
+	}
+	expressions := make(map[string]*regexp.Regexp)
+	for _, filter := range tags {
+		if compiled, err := rpcauth.WholeMatch("--tag", filter.Expr); err == nil {
+			expressions[filter.Tag] = compiled
+		}
+	}
+	WarnOfUnmatched(e, answer.GetMembers(), nodes, expressions)
+}

@@ -1,0 +1,133 @@
+package eventcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+func NewGetCmd(e *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "get [NAME]",
+		Short: "Show a value and the progress of each host",
+		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n" +
+			"  secgossip get --history deploy\n  secgossip get",
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
+	}
+	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, at most 5m or as long as --timeout")
+	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")
+	var showsOutput bool
+	addOutputFlag(cmd, &showsOutput)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		reader := valueReader{e}
+		switch err := checkOutputFlag(showsOutput, *wait, "--wait"); {
+		case err != nil:
+			return err
+		case *history && (len(args) == 0 || *wait):
+			return fmt.Errorf("%w: --history needs the name of a value, and does not work with --wait",
+				session.ErrUsage)
+		case *history:
+			show := func(ctx context.Context, s *session.Session) error { return showHistory(ctx, e, s, args[0]) }
+			return explainValueError(e.CallWith(cmd.Context(), reader.connect, show), args[0])
+		case len(args) == 0 && *wait:
+			return fmt.Errorf("%w: --wait needs the name of a value", session.ErrUsage)
+		case len(args) == 0:
+			return explainValueError(e.CallWith(cmd.Context(), reader.connect, reader.listValues), "")
+		case *wait:
+			handlers := handlerWait{limit: defaultHandlerWait, showsOutput: showsOutput}
+			if cmd.Flags().Changed("timeout") {
+				handlers.limit = e.Timeout
+				reader = valueReader{e.CopyWithTimeout(min(e.Timeout, cli.DefaultTimeout))}
+			}
+			return session.Use(reader.connect, func(s *session.Session) error {
+				return resumeValueWait(cmd.Context(), e, s, args[0], handlers)
+			})
+		}
+		show := func(ctx context.Context, s *session.Session) error { return showValue(ctx, e, s, args[0]) }
+		return explainValueError(e.CallWith(cmd.Context(), reader.connect, show), args[0])
+	}
+	return cmd
+}
+
+// valueReader connects to an agent and lists its values for `get`.
+type valueReader struct{ e *cli.Env }
+
+// connect is like cli.Env.Connect, but uses the host socket if the home has no client that may read values. Such a
+// session sees only the progress of this host.
+func (r valueReader) connect() (*session.Session, error) {
+	return r.e.ConnectWithGrant(rpcauth.FireEvent, rpcauth.Monitor)
+}
+
+func (r valueReader) listValues(ctx context.Context, s *session.Session) error {
+	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))
+	if err != nil {
+		return err
+	}
+	printStrandedValues(r.e, listed.GetStranded())
+	views, rows := []*ValueView{}, [][]string{{"NAME", "VALUE", "SET BY", "SET AT"}}
+	for _, v := range listed.GetValues() {
+		view := NewValueView(v)
+		by := term.SafeText(view.SetBy)
+		if view.IsRevoked {
+			by += " (evicted)"
+		}
+		views = append(views, view)
+		setAt := view.SetAt.UTC().Format(time.RFC3339)
+		rows = append(rows, []string{term.SafeText(view.Name), term.SafeText(view.Value), by, setAt})
+	}
+	return r.e.PrintResult(map[string]any{"values": views}, func(w io.Writer) {
+		if len(views) == 0 {
+			fmt.Fprintln(w, "No values.")
+			return
+		}
+		term.WriteTable(w, rows)
+	})
+}
+
+func showValue(ctx context.Context, e *cli.Env, s *session.Session, name string) error {
+	value, err := s.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	hosts, err := s.Progress(ctx, value)
+	if err != nil {
+		return err
+	}
+	view := NewValueView(value)
+	view.addHosts(hosts)
+	defer noteVanishedHosts(ctx, e, s, name)
+	if view.IsRevoked {
+		e.Warn(fmt.Sprintf("client %s was evicted, so no host starts this value any more. If it is right, set it again",
+			term.SafeText(view.SetBy)))
+	}
+	return e.PrintResult(view, func(w io.Writer) {
+		fmt.Fprintf(w, "%s is %s.\n", term.SafeText(view.Name), view.Describe())
+		term.WriteTable(w, view.hostRows(verdict.Get))
+	})
+}
+
+// resumeValueWait runs `get --wait`.
+func resumeValueWait(ctx context.Context, e *cli.Env, s *session.Session, name string, wait handlerWait) error {
+	deadline := time.Now().Add(wait.limit)
+	value, err := cluster.AwaitCurrentValue(ctx, s, name, deadline)
+	if err != nil {
+		return explainValueError(s.ExplainCallError(err), name)
+	}
+	view := NewValueView(value)
+	e.PrintText("%s is %s.", term.SafeText(view.Name), view.Describe())
+	wait.limit = max(time.Until(deadline), min(wait.limit, time.Second))
+	return cli.Interruptibly(ctx, func(ctx context.Context) error {
+		return awaitValue(ctx, e, s, verdict.Get, value, view, wait)
+	})
+}

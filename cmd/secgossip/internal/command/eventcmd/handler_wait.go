@@ -1,0 +1,29 @@
+package eventcmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+)
+
+// handlerWait holds the flags of a command that waits for handlers.
+type handlerWait struct {
+	limit       time.Duration // of the wait, or of each step of a rollout
+	showsOutput bool          // --output
+}
+
+// addOutputFlag adds the flag --output.
+func addOutputFlag(cmd *cobra.Command, showsOutput *bool) {
+	cmd.Flags().BoolVar(showsOutput, "output", false, "print the output of the handlers during the wait")
+}
+
+// checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.
+func checkOutputFlag(showsOutput, waits bool, waitFlag string) error {
+	if showsOutput && !waits {
+		return fmt.Errorf("%w: --output needs %s", session.ErrUsage, waitFlag)
+	}
+	return nil
+}

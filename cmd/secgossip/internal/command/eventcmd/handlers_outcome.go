@@ -1,0 +1,73 @@
+package eventcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+// maxUnknownHosts limits the names in the note about hosts without a record. The table has all these hosts.
+const maxUnknownHosts = 16
+
+func newOutcomeCmd(e *cli.Env) *cobra.Command {
+	var wait bool
+	cmd := &cobra.Command{
+		Use:     "outcome ID",
+		Short:   "Show the handler results of an event on each host",
+		Example: "  secgossip handlers outcome 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 --wait",
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := cluster.ParseEventID(args[0])
+			if err != nil {
+				return err
+			}
+			return session.Use(e.Connect, func(s *session.Session) error {
+				return cli.Interruptibly(cmd.Context(), func(ctx context.Context) error {
+					return showOutcome(ctx, e, s, id, wait)
+				})
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all runs have ended")
+	return cmd
+}
+
+func showOutcome(ctx context.Context, e *cli.Env, s *session.Session, id outcome.ID, wait bool) error {
+	view, err := cluster.AwaitOutcome(ctx, s, id, wait)
+	if err != nil && (ctx.Err() == nil || view.States == nil) {
+		return cmp.Or(ctx.Err(), s.ExplainStreamEnd(err))
+	}
+	switch unknown := verdict.ListHosts(view.States, verdict.NoRecord); {
+	case len(unknown) == len(view.Hosts):
+		e.Warn("no host reports a handler for this event: the id is wrong, the event is too old or was " +
+			"coalesced, or no handler matches it")
+	case len(unknown) > 0:
+		e.Warn(fmt.Sprintf("the result on %s is unknown: no handler has matched, or the host never had the event or "+
+			"has lost its record", term.SafeText(console.ListSomeHosts(unknown, maxUnknownHosts))))
+	}
+	err = e.PrintResult(view, func(w io.Writer) { term.WriteTable(w, outcomeRows(view.Hosts)) })
+	about := verdict.Subject{ID: hex.EncodeToString(id[:])}
+	return cmp.Or(err, session.SummaryError(verdict.Outcome.Summarize(about, view.States), session.ErrNotReached))
+}
+
+func outcomeRows(hosts []cluster.HostOutcome) [][]string {
+	return term.TableOf([]string{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"},
+		hosts, func(h cluster.HostOutcome) []string {
+			return []string{
+				term.SafeText(h.Node), fmt.Sprint(h.WaitingCount), fmt.Sprint(h.Runs),
+				fmt.Sprint(h.Failures), fmt.Sprint(h.DroppedCount), fmt.Sprint(h.RemovedCount),
+			}
+		})
+}

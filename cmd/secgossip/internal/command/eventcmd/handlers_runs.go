@@ -1,0 +1,127 @@
+package eventcmd
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// maxRuns is the maximum number of runs that an agent returns in one call.
+const maxRuns = 20
+
+func newRunsCmd(e *cli.Env) *cobra.Command {
+	var eventID, node string
+	var handler, limit uint32
+	cmd := &cobra.Command{
+		Use:     "runs",
+		Short:   "Show the latest runs of handlers",
+		Example: "  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if id, err := hex.DecodeString(eventID); err != nil || eventID != "" && len(id) != 16 {
+				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them",
+					session.ErrUsage, eventID)
+			}
+			if cmd.Flags().Changed("limit") && (limit == 0 || limit > maxRuns) {
+				return fmt.Errorf("%w: --limit %d: 1 to %d are allowed", session.ErrUsage, limit, maxRuns)
+			}
+			req := &secgossipv1.ListRunsRequest{EventId: eventID, Limit: limit}
+			if cmd.Flags().Changed("handler") {
+				req.Handler = &handler
+			}
+			if node != "" {
+				return e.CallWith(cmd.Context(), e.Connect, func(ctx context.Context, s *session.Session) error {
+					runs, err := cluster.RunsOfHost(ctx, s, node, req)
+					if err != nil {
+						return err
+					}
+					return printRuns(e, runs)
+				})
+			}
+			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				answer, err := s.ListRuns(ctx, req)
+				if err != nil {
+					return err
+				}
+				if len(answer.GetRuns()) == 0 && req.Handler != nil {
+					if all, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest)); err == nil &&
+						int(handler) >= len(all.GetHandlers()) {
+						e.Warn("there is no handler {}: {} lists them", handler, problem.Here("secgossip handlers"))
+					}
+				}
+				return printRuns(e, answer.GetRuns())
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&eventID, "event", "", "show only runs for the event `ID`")
+	flags.StringVar(&node, "node", "", "show the runs on the host `NAME` (default: the agent's host)")
+	e.CompleteNodeFlag(cmd, "node")
+	flags.Uint32Var(&handler, "handler", 0, "show only runs of the handler `NUMBER` (default all)")
+	flags.Uint32Var(&limit, "limit", maxRuns, "show at most this many runs, up to 20")
+	return cmd
+}
+
+func printRuns(e *cli.Env, runs []*secgossipv1.Run) error {
+	return e.PrintResult(map[string]any{"runs": term.RecordsOf(runs, cluster.RunOf, term.LastRunField)},
+		func(w io.Writer) {
+			for _, r := range runs {
+				showRun(w, cluster.RunOf(r))
+			}
+			if len(runs) == 0 {
+				e.Warn("no run is recorded. An agent keeps only the latest runs since its start; on that host, "+
+					"{} shows the output of earlier failures", problem.OnOther("journalctl -u secgossip"))
+			}
+		})
+}
+
+// removedHandlerNumber is the number that package handler reports for a handler that a reload has removed.
+const removedHandlerNumber = 1024
+
+// showRun prints a summary line for a run, followed by its output.
+func showRun(w io.Writer, v cluster.Run) {
+	label := fmt.Sprintf("handler %d", v.Handler)
+	if v.Handler == removedHandlerNumber {
+		label = "removed handler"
+	}
+	fmt.Fprintf(w, "%s  %s  %s  %s",
+		v.Begin.UTC().Format(time.RFC3339), label, term.SafeText(v.EventText()), term.SafeText(v.ResultText()))
+	if v.DurationMS > 0 { // 0 if the end time is unknown
+		fmt.Fprintf(w, "  %.0f ms", v.DurationMS)
+	}
+	if v.EventID != "" {
+		fmt.Fprintf(w, "  by %s  %s", term.SafeText(v.Principal), term.SafeText(v.EventID))
+	}
+	if v.Text != "" {
+		fmt.Fprintf(w, "  for %s", term.ShortenText(v.Text))
+	}
+	fmt.Fprintln(w)
+	showOutput(w, "stdout", v.Stdout, v.StdoutOmitted)
+	showOutput(w, "stderr", v.Stderr, v.StderrOmitted)
+	for _, note := range v.Notes {
+		fmt.Fprintf(w, "  %s\n", term.SafeText(note))
+	}
+}
+
+// showOutput prints the untrusted output of a handler, indented and escaped.
+func showOutput(w io.Writer, label string, output []byte, omitted uint64) {
+	if len(output) == 0 {
+		return
+	}
+	if omitted > 0 {
+		label = fmt.Sprintf("%s, %d bytes omitted in the middle", label, omitted)
+	}
+	fmt.Fprintf(w, "  %s:\n    %s\n",
+		label, strings.ReplaceAll(term.OutputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
+}

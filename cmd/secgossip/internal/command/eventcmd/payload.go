@@ -1,0 +1,148 @@
+package eventcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// acceptPayloadArgument gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
+// arbitrary text. Flags go before NAME or after PAYLOAD. Between the two, the command accepts only global
+// flags and unambiguous flags. It refuses an ambiguous argument, so that no event gets a wrong payload.
+func acceptPayloadArgument(
+	cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error,
+) *cobra.Command {
+	cmd.Flags().SetInterspersed(false) // args contains NAME and everything after it
+	cmd.Args = cli.UsageArgs(cobra.MinimumNArgs(1))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
+			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", session.ErrUsage, args[0], flag.Name,
+				args[0])
+		}
+		if len(args) > 1 && isWaitMissingEquals(cmd, args[0]) {
+			return problem.New(fmt.Errorf("%w: %s", session.ErrUsage, waitNeedsEquals),
+				"to fire an event with the name done, put -- before the name")
+		}
+		payload := args[1:]
+		if cmd.ArgsLenAtDash() < 0 {
+			var err error
+			if payload, err = payloadArgs(cmd, args[0], args[1:]); err != nil {
+				return err
+			}
+		}
+		if isWaitMissingEquals(cmd, args[0]) || isWaitMissingEquals(cmd, payload...) {
+			if len(payload) > 1 {
+				return fmt.Errorf("%w: %s", session.ErrUsage, waitNeedsEquals)
+			}
+			cmd.PrintErrln("secgossip:", waitNeedsEquals) // no error, because a name or a payload may be this word
+		}
+		if len(payload) > 1 {
+			return problem.New(fmt.Errorf("%w: %d arguments after %.64q, want one payload at most",
+				session.ErrUsage, len(payload), args[0]), "put a payload with spaces in quotes")
+		}
+		// Repeat the checks of the root command, because they ran before the flags after NAME were parsed.
+		if check := cmd.Root().PersistentPreRunE; check != nil {
+			if err := check(cmd, args); err != nil {
+				return err
+			}
+		}
+		return run(cmd, args[0], payload)
+	}
+	return cmd
+}
+
+// flagMissingEquals returns the flag for which name was probably meant as a value, as in `--wait 5s`, or nil.
+// A flag with an optional value accepts the value only after "=".
+func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
+			return
+		}
+		_, notTime := scalar.ParseDuration(name)
+		// A global flag such as --json may precede a name such as "on".
+		own := cmd.InheritedFlags().Lookup(flag.Name) == nil
+		isYes := name == "true" || name == "false" || own && slices.Contains([]string{"yes", "no", "on", "off"}, name)
+		if isBool := flag.Value.Type() == "bool"; isBool && isYes || !isBool && notTime == nil {
+			apart = flag
+		}
+	})
+	return apart
+}
+
+const waitNeedsEquals = "done is no value of --wait here; to wait for handlers, write --wait=done"
+
+// isWaitMissingEquals reports whether the user has probably typed `--wait done` instead of `--wait=done`.
+func isWaitMissingEquals(cmd *cobra.Command, args ...string) bool {
+	wait := cmd.Flags().Lookup("wait")
+	if wait == nil || cmd.ArgsLenAtDash() >= 0 {
+		return false
+	}
+	value, ok := wait.Value.(*eventWait)
+	isDone := func(arg string) bool { return arg == doneWord || strings.HasPrefix(arg, doneWord+":") }
+	return ok && !value.isForHandlers && value.limit == defaultWait && slices.ContainsFunc(args, isDone)
+}
+
+// payloadArgs parses the flags among the arguments after NAME, and returns the remaining arguments.
+func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, error) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	first := args[0]
+	flag := flagOf(cmd, first)
+	literal := flag == nil && looksLikeFlag(first)
+	if literal {
+		args = args[1:]
+	}
+	either := problem.New(fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", session.ErrUsage, first,
+		name),
+		"put flags before the name, and -- before a payload that begins with a dash: {}",
+		problem.Here(cmd.CommandPath()+" {1} -- {2}", name, first))
+	special := flag != nil && flag.Name != "help" && cmd.InheritedFlags().Lookup(flag.Name) == nil
+	if special && takesNextArg(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) ||
+		len(args) == 1 && first == "--" {
+		return nil, either
+	}
+	cmd.Flags().SetInterspersed(true)
+	if err := cmd.ParseFlags(args); err != nil {
+		return nil, cmd.FlagErrorFunc()(cmd, err)
+	}
+	payload := cmd.Flags().Args()
+	if special && !takesNextArg(flag, first) && len(payload) == 0 {
+		return nil, either
+	}
+	if help, err := cmd.Flags().GetBool("help"); err == nil && help {
+		return nil, pflag.ErrHelp
+	}
+	if literal {
+		payload = append([]string{first}, payload...)
+	}
+	return payload, nil
+}
+
+func looksLikeFlag(arg string) bool { return len(arg) > 1 && arg[0] == '-' && arg != "--" }
+
+// flagOf returns the flag of cmd that arg would set, or nil.
+func flagOf(cmd *cobra.Command, arg string) *pflag.Flag {
+	name, long := strings.CutPrefix(arg, "--")
+	name, _, _ = strings.Cut(name, "=")
+	switch {
+	case long && name != "":
+		return cmd.Flags().Lookup(name)
+	case len(arg) == 2 && arg[0] == '-' && !long:
+		return cmd.Flags().ShorthandLookup(arg[1:])
+	}
+	return nil
+}
+
+// takesNextArg reports whether the flag in arg takes the next argument as its value.
+func takesNextArg(flag *pflag.Flag, arg string) bool {
+	return flag.NoOptDefVal == "" && !strings.Contains(arg, "=")
+}

@@ -1,0 +1,196 @@
+package eventcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/reply"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// queryView is the JSON output of `query`.
+type queryView struct {
+	QueryID      string            `json:"query_id"`
+	Acks         []string          `json:"acks"`
+	Responses    map[string]string `json:"responses"`
+	Binary       map[string][]byte `json:"responses_base64,omitempty"` // responses that are not valid UTF-8
+	MissingNodes []string          `json:"missing"`
+
+	UnansweredNodes []unansweredView `json:"unanswered"`
+}
+
+// unansweredView describes a host that received the query but did not answer it.
+type unansweredView struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`           // running, busy, failed or silent
+	Detail string `json:"detail,omitempty"` // error of the failed handler
+}
+
+// unansweredReasons maps the last reply of a host that did not answer to a JSON value and a description.
+var unansweredReasons = map[reply.Kind][2]string{
+	client.Running: {"running", "its handler was still running"},
+	client.Busy:    {"busy", "its handler had events to run for first"},
+	client.Failed:  {"failed", "its handler failed"},
+	client.Ack:     {"silent", "it received the query, but sent no further reply in time"},
+}
+
+func describeUnanswered(r client.Reply) (view unansweredView, text string) {
+	reason := unansweredReasons[r.Kind]
+	view = unansweredView{Node: r.Node, Reason: reason[0], Detail: string(r.Payload)}
+	if text = reason[1]; view.Detail != "" {
+		text += ": " + term.SafeText(view.Detail)
+	}
+	return view, text
+}
+
+func NewQueryCmd(e *cli.Env) *cobra.Command {
+	var req rpcauth.QueryRequest
+	var tags []string
+	var noAck bool
+	cmd := acceptPayloadArgument(&cobra.Command{
+		Use:     "query NAME [PAYLOAD]",
+		Short:   "Send a query to every host and show the answers",
+		Example: "  secgossip query --tag role=web.* load 1m",
+	}, func(cmd *cobra.Command, name string, payload []string) error {
+		var err error
+		if req.Payload, err = readPayload(e, payload, rpcauth.MaxQueryPayload); err != nil {
+			return err
+		}
+		req.Nodes = scalar.SplitWords(strings.Join(req.Nodes, ","))
+		if req.Tags, err = tagFilters(tags); err != nil {
+			return err
+		}
+		req.Name, req.Ack = name, !noAck
+		if cmd.Flags().Changed("timeout") && req.Timeout == 0 {
+			return fmt.Errorf("%w: --timeout 0s: %v to %v are allowed",
+				session.ErrUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
+		}
+		return showQuery(cmd.Context(), e, &req, noAck)
+	})
+	flags := cmd.Flags()
+	flags.StringArrayVar(&req.Nodes, "node", nil, "ask only the node `NAME`; repeatable")
+	flags.StringArrayVar(&tags, "tag", nil, "ask only nodes whose tag matches `NAME=EXPRESSION`; repeatable")
+	flags.DurationVar(&req.Timeout, "timeout", 0,
+		"wait this long for replies (default: based on the cluster size, as in Serf)")
+	flags.BoolVar(&noAck, "no-ack", false, "request no acknowledgements")
+	e.CompleteNodeFlag(cmd, "node")
+	flags.IntVar(&req.Relay, "relay-factor", 0, "also relay each reply through this `NUMBER` of hosts, 0 to 255")
+	return cmd
+}
+
+// showQuery sends a query and prints the replies as they arrive.
+func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck bool) error {
+	view := queryView{
+		Acks: []string{}, Responses: map[string]string{}, MissingNodes: []string{}, UnansweredNodes: []unansweredView{},
+	}
+	hasReply := false
+	missing, err := AskWithWarnings(ctx, e, req, client.QueryCallbacks{
+		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
+			view.QueryID = id
+			e.RecordChange("query %s was sent", id)
+			e.PrintText("Query '%s' dispatched", req.Name)
+		},
+		Replied: func(r client.Reply) {
+			switch hasReply = true; r.Kind {
+			case client.Ack:
+				view.Acks = append(view.Acks, r.Node)
+				e.PrintText("Ack from '%s'", term.SafeText(r.Node))
+			case client.Answer:
+				if utf8.Valid(r.Payload) {
+					view.Responses[r.Node] = string(r.Payload)
+				} else {
+					if view.Binary == nil {
+						view.Binary = make(map[string][]byte)
+					}
+					view.Binary[r.Node] = r.Payload
+				}
+				e.PrintText("Response from '%s': %s",
+					term.SafeText(r.Node), term.SafeLines(strings.TrimSuffix(string(r.Payload), "\n")))
+			}
+		},
+		Unanswered: func(r client.Reply) {
+			unanswered, why := describeUnanswered(r)
+			view.UnansweredNodes = append(view.UnansweredNodes, unanswered)
+			e.PrintText("No answer from '%s': %s", term.SafeText(r.Node), why)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	view.MissingNodes = append(view.MissingNodes, missing...)
+	if err := e.PrintJSON(view); err != nil {
+		return err
+	}
+	if !noAck {
+		e.PrintText("Total Acks: %d", len(view.Acks))
+	}
+	e.PrintText("Total Responses: %d", len(view.Responses)+len(view.Binary))
+	if !hasReply && len(missing)+len(view.UnansweredNodes) == 0 {
+		return noTargetError()
+	}
+	if len(missing)+len(view.UnansweredNodes)+len(view.Responses)+len(view.Binary) == 0 && !e.JSON {
+		e.Warn(fmt.Sprintf("no host has printed an answer. A handler needs the filter query:%s, "+
+			"or the name query-%[1]s in the folder handlers", req.Name))
+	}
+	return queryError(missing, view.UnansweredNodes)
+}
+
+// queryError returns an error that names the hosts that were not reached or did not answer. It returns nil if
+// there are no such hosts.
+func queryError(missing []string, unanswered []unansweredView) error {
+	if len(unanswered) == 0 {
+		return session.SilentNodesError(missing,
+			"{} shows their status; a longer --timeout, or --relay-factor, may reach them",
+			problem.Here("secgossip members"))
+	}
+	nodes := lists.Convert(unanswered, func(unanswered unansweredView) string { return term.SafeText(unanswered.Node) })
+	err := fmt.Errorf("%w: %s", session.ErrUnanswered, strings.Join(nodes, ", "))
+	if len(missing) > 0 {
+		err = fmt.Errorf("%w: %s; %w", session.ErrNotReached, strings.Join(missing, ", "), err)
+	}
+	mayNeedTime := func(v unansweredView) bool { return v.Reason != unansweredReasons[client.Failed][0] }
+	listRuns := problem.Here("secgossip handlers runs --node NAME")
+	if !slices.ContainsFunc(unanswered, mayNeedTime) {
+		return problem.New(err, "{} shows the results", listRuns)
+	}
+	return problem.New(err, "a longer --timeout gives their handlers more time; {} shows the results", listRuns)
+}
+
+// AskWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
+func AskWithWarnings(
+	ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, to client.QueryCallbacks,
+) (missing []string, err error) {
+	if err := req.Check(); err != nil { // report a usage error before any connection error
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	s, err := e.Connect()
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	to.Doubted = func(node string, err error) {
+		e.Warn(fmt.Sprintf("reply in the name of node %s ignored: %v", term.SafeText(node), err))
+	}
+	missing, err = s.Ask(ctx, *req, to)
+	if err == nil {
+		warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
+	}
+	if errors.Is(err, client.ErrQuery) {
+		return nil, fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	return missing, s.ExplainStreamEnd(err)
+}

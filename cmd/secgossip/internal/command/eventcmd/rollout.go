@@ -1,0 +1,232 @@
+package eventcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// stepView is the JSON output for the step of one host in a rollout. It is empty for a host without a step.
+type stepView struct {
+	EventID string  `json:"event_id,omitempty"`
+	Seconds float64 `json:"seconds,omitempty"`
+}
+
+func newStepView(h client.RolloutHost) stepView {
+	return stepView{h.EventID, h.Duration.Round(time.Millisecond).Seconds()}
+}
+
+// rolledEventView is the JSON output of `event --rolling`.
+type rolledEventView struct {
+	IsStopped bool             `json:"stopped"`
+	Hosts     []rolledHostView `json:"hosts"`
+}
+
+type rolledHostView struct {
+	client.HostResult
+	stepView
+}
+
+// stoppedValueView is the JSON output of `set --rolling` if the value was not stored.
+type stoppedValueView struct {
+	Name      string          `json:"name"`
+	Value     string          `json:"value"`
+	IsStopped bool            `json:"stopped"`
+	Present   *ValueView      `json:"present,omitempty"`
+	Hosts     []hostValueView `json:"hosts"`
+}
+
+// addRollingFlag adds the flag --rolling. The result is zero without the flag.
+func addRollingFlag(cmd *cobra.Command) *int {
+	return cmd.Flags().Int("rolling", 0, "run the handlers on `N` hosts at a time, and stop at the first failure")
+}
+
+// checkRollingFlag returns a usage error if --rolling has a wrong number.
+func checkRollingFlag(cmd *cobra.Command, hosts int) error {
+	if cmd.Flags().Changed("rolling") && (hosts < 1 || hosts > rpcauth.MaxEventNodes) {
+		return fmt.Errorf("%w: --rolling %d: want 1 to %d hosts", session.ErrUsage, hosts, rpcauth.MaxEventNodes)
+	}
+	return nil
+}
+
+func hasSteps(r client.Rollout) bool {
+	return slices.ContainsFunc(r.Hosts, func(h client.RolloutHost) bool { return h.EventID != "" })
+}
+
+// fireRolling runs `event --rolling`.
+func fireRolling(ctx context.Context, e *cli.Env, s *session.Session, req rpcauth.EventRequest,
+	hosts int, wait handlerWait,
+) error {
+	warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
+	printer := newRolloutPrinter(e, s, req.Name, wait, false)
+	rollout, err := printer.run(ctx, hosts, func(options client.RolloutOptions) (client.Rollout, error) {
+		return s.FireRolling(ctx, req, options)
+	})
+	if errors.Is(err, verdict.ErrNoTarget) {
+		err = nil // the rollout has not stopped
+	}
+	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
+		return cmp.Or(ctx.Err(), s.ExplainCallError(err))
+	}
+	view, results := rolledEventView{IsStopped: err != nil, Hosts: []rolledHostView{}}, []client.HostResult(nil)
+	for _, h := range rollout.Hosts {
+		view.Hosts = append(view.Hosts, rolledHostView{h.HostResult, newStepView(h)})
+		results = append(results, h.HostResult)
+	}
+	if err := e.PrintResult(view, func(w io.Writer) { term.WriteTable(w, resultRows(results)) }); err != nil {
+		return err
+	}
+	if len(req.Nodes) == 0 {
+		noteVanishedHosts(ctx, e, s, req.Name)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return problem.New(ctx.Err(), "the other hosts keep their state")
+	case errors.Is(err, client.ErrRolloutOvertaken):
+		return problem.New(err, "the other hosts keep their state")
+	case errors.Is(err, client.ErrRolloutStopped):
+		warnOfMissedRoot(ctx, e, s)
+		next := append(printer.listHints(rollout), problem.Do("the other hosts keep their state"))
+		return problem.New(explainStop(err, rollout), "{}", problem.Join("\n", next...))
+	case err != nil:
+		return fmt.Errorf("the rollout is incomplete: %w", s.ExplainStreamEnd(err))
+	case len(results) == 0:
+		return noTargetError()
+	}
+	if err := offHostsError(rollout); err != nil {
+		return err
+	}
+	return dropHintIf(explainUnhandledName(ctx, e, s, req.Name, rollout), resultError("", statesOfRollout(rollout)))
+}
+
+// explainUnhandledName prints the likely mistake if no live host of a rollout has a handler. It reports whether it did.
+func explainUnhandledName(ctx context.Context, e *cli.Env, s *session.Session, name string, r client.Rollout) bool {
+	states := statesOfRollout(r)
+	without, off := verdict.ListHosts(states, verdict.NoHandler), verdict.ListHosts(states, verdict.Off)
+	return len(without)+len(off) == len(states) && explainMissingHandlers(ctx, e, s, name, len(without), without)
+}
+
+// offHostsError returns the error for the hosts that are off at the end of a complete `event --rolling`, or nil.
+func offHostsError(r client.Rollout) error {
+	var hints []problem.Fix
+	off := verdict.ListHosts(statesOfRollout(r), verdict.Off)
+	lost := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+		return h.Node, verdict.State(h.Verdict) == verdict.Off && h.EventID != ""
+	})
+	if len(lost) > 0 {
+		hints = append(hints, problem.Do("{} went down after a successful step; the event may be the cause",
+			strings.Join(lost, ", ")))
+	}
+	if len(lost) < len(off) {
+		hints = append(hints,
+			problem.Do("hosts that are off or unknown get no event; fire it with --node when they are back"))
+	}
+	return session.SilentNodesError(off, "{}", problem.Join("\n", hints...))
+}
+
+// explainStop adds the causes to the error of a stopped rollout that its table does not show.
+func explainStop(err error, r client.Rollout) error {
+	states := statesOfRollout(r)
+	maps.DeleteFunc(states, func(_ string, s verdict.State) bool { return s != verdict.Gone && s != verdict.Blocked })
+	if len(states) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %s", err, verdict.Event.Summarize(verdict.Subject{}, states).Text)
+}
+
+// setRolling runs `set --rolling`.
+func setRolling(ctx context.Context, e *cli.Env, s *session.Session, req rpcauth.ValueRequest,
+	hosts int, wait handlerWait,
+) error {
+	printer := newRolloutPrinter(e, s, req.Name, wait, true)
+	rollout, err := printer.run(ctx, hosts, func(options client.RolloutOptions) (client.Rollout, error) {
+		return s.SetRolling(ctx, req.Name, req.Text, options)
+	})
+	if err != nil {
+		if hasSteps(rollout) || session.IsAnyOf(err, client.ErrRolloutStopped, verdict.ErrNoHandler) {
+			if err := printStoppedRollout(context.WithoutCancel(ctx), e, s, req, rollout); err != nil {
+				return err
+			}
+		}
+		if ctx.Err() != nil && hasSteps(rollout) {
+			return problem.New(err, "to finish, run the command again; {}",
+				problem.Join("\n", printer.listRollbackHints(rollout)...))
+		}
+		warnOfMissedRoot(ctx, e, s)
+		isExplained := errors.Is(err, verdict.ErrNoHandler) && explainUnhandledName(ctx, e, s, req.Name, rollout)
+		return cmp.Or(ctx.Err(), dropHintIf(isExplained, printer.explainSetError(s.ExplainStreamEnd(err), rollout)))
+	}
+	e.RecordChange("the value of %s was changed", req.Name)
+	view := NewValueView(rollout.Value)
+	view.ReplacedValue, view.steps = NewValueView(rollout.ReplacedValue), rollout.Hosts
+	e.PrintText("%s", view.summary())
+	return awaitValue(ctx, e, s, verdict.Set, rollout.Value, view, wait)
+}
+
+// printStoppedRollout prints for each host the text that it runs, and its state in the rollout.
+func printStoppedRollout(
+	ctx context.Context, e *cli.Env, s *session.Session, req rpcauth.ValueRequest, r client.Rollout,
+) error {
+	view := stoppedValueView{Name: req.Name, Value: string(req.Text), IsStopped: true, Present: NewValueView(r.Value)}
+	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // optional details
+	for _, h := range r.Hosts {
+		host := hostValueView{Node: h.Node, Verdict: h.Label}
+		if i := slices.IndexFunc(reports, func(p client.HostProgress) bool { return p.Node == h.Node }); i >= 0 {
+			p := reports[i]
+			host.Value, host.Failure, host.FailedValue = string(p.Text), p.Failure, string(p.FailedText)
+		}
+		host.State, host.stepView = h.State, newStepView(h)
+		if h.State == client.StateFailed && host.FailedValue == view.Value {
+			host.Reason = host.Failure
+		}
+		if verdict.State(h.Verdict) == verdict.Blocked {
+			host.Reason = "queued, but the handler cannot run"
+		}
+		view.Hosts = append(view.Hosts, host)
+	}
+	return e.PrintResult(view, func(w io.Writer) {
+		term.WriteTable(w, hostTable(view.Hosts, func(h hostValueView) string { return h.describeState(view.Value) }))
+	})
+}
+
+// explainSetError adds the current value and a rollback command to an error of SetRolling.
+func (p *rolloutPrinter) explainSetError(err error, r client.Rollout) error {
+	if _, hasHint := errors.AsType[*problem.Problem](err); hasHint {
+		return err
+	}
+	if !errors.Is(err, client.ErrRolloutStopped) {
+		return explainValueError(err, p.name)
+	}
+	text, next := term.SafeText(string(r.Value.GetText())), append(p.listHints(r), p.listRollbackHints(r)...)
+	state := "is still " + text
+	switch isOvertaken := errors.Is(err, client.ErrRolloutOvertaken); {
+	case r.Value == nil && isOvertaken:
+		state, next = "has no value", p.listRollbackHints(r)
+	case r.Value == nil:
+		state = "has no value"
+	case isOvertaken:
+		state = "is " + text
+		next = []problem.Fix{
+			problem.Do("{} checks that all hosts run it", problem.Here("secgossip get --wait {1}", p.name)),
+		}
+	}
+	return problem.New(fmt.Errorf("%w; %s %s", explainStop(err, r), p.name, state), "{}", problem.Join("\n", next...))
+}

@@ -1,0 +1,187 @@
+package eventcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/private"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// rolloutPrinter prints the progress of a rollout, and collects the facts for its hints.
+type rolloutPrinter struct {
+	env        *cli.Env
+	output     *console.RunPrinter
+	name       string
+	limit      time.Duration // of each step
+	isForValue bool
+
+	stepBegunAt  time.Time
+	hasNoNotes   map[string]bool
+	wasUnsettled map[string]bool // hosts whose latest run before their step had failed or had not ended
+	eventHosts   map[string]bool // hosts with a step that no value reaches
+	isIntroduced map[string]bool // hosts that warnOfHosts has examined
+}
+
+func newRolloutPrinter(e *cli.Env, s *session.Session, name string, wait handlerWait, isForValue bool) *rolloutPrinter {
+	return &rolloutPrinter{
+		env: e, output: console.NewRunPrinter(s, name, e.Stderr, wait.showsOutput), name: name,
+		limit:      cmp.Or(wait.limit, defaultHandlerWait),
+		isForValue: isForValue, hasNoNotes: make(map[string]bool), wasUnsettled: make(map[string]bool),
+		eventHosts: make(map[string]bool), isIntroduced: make(map[string]bool),
+	}
+}
+
+// run calls roll with options that print the result and the output of each host when it finishes.
+func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.RolloutOptions) (client.Rollout, error)) (
+	client.Rollout, error,
+) {
+	stopOutput := p.output.Follow(ctx, "")
+	options := client.RolloutOptions{
+		Hosts: hosts, Limit: p.limit, OnChange: func(h client.RolloutHost) { p.showHost(ctx, h) },
+	}
+	hooks := private.Edit(&options)
+	hooks.OnStep, hooks.OnNotice = p.noteStep, p.showNotice
+	hooks.OnNoKeeper = func() {
+		p.output.Print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
+	}
+	r, err := roll(options)
+	stopOutput()
+	runs := lists.Convert(r.Hosts, p.runOf)
+	p.output.PrintRuns(ctx, slices.DeleteFunc(runs, func(run console.HostRun) bool { return !run.MayBeActive() }))
+	p.output.PrintBlocked(ctx, statesOfRollout(r))
+	return r, err
+}
+
+func statesOfRollout(r client.Rollout) map[string]verdict.State {
+	states := make(map[string]verdict.State)
+	for _, h := range r.Hosts {
+		states[h.Node] = verdict.State(h.Verdict)
+	}
+	return states
+}
+
+func (p *rolloutPrinter) runOf(h client.RolloutHost) console.HostRun {
+	return console.HostRun{Node: h.Node, Id: h.EventID, State: h.State, HasNoNotes: p.hasNoNotes[h.Node]}
+}
+
+func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
+	p.env.RecordChange("the rollout of %s has begun, and starts no further step", p.name)
+	run := p.runOf(h)
+	if p.output.NoteRun(run); !run.MayBeActive() && verdict.State(h.Verdict) != verdict.Unconfirmed {
+		p.output.Print(fmt.Sprintf("%s  %-6s %4.1f s", term.SafeText(h.Node), h.State, h.Duration.Seconds()))
+		p.output.PrintRuns(ctx, []console.HostRun{run})
+	}
+}
+
+func (p *rolloutPrinter) showNotice(node string, notice client.Notice) {
+	switch notice {
+	case client.NoNotes:
+		p.hasNoNotes[node] = true
+	case client.HostDown:
+		p.output.Print(term.SafeText(node) + ": " + describeDownHost(p.stepBegunAt.Add(p.limit)))
+	}
+}
+
+func (p *rolloutPrinter) noteStep(nodes []string, answers map[string]*secgossipv1.ValueProgress) {
+	p.stepBegunAt = time.Now()
+	for _, node := range nodes {
+		p.wasUnsettled[node] = verdict.IsUnsettled(answers[node], nil)
+		p.eventHosts[node] = answers[node] == nil || verdict.LacksValueHandler(answers[node])
+	}
+	if p.isForValue {
+		p.warnOfHosts(answers)
+	}
+}
+
+// warnOfHosts names the hosts on which `set --rolling` cannot keep its promises. It names each host once.
+func (p *rolloutPrinter) warnOfHosts(answers map[string]*secgossipv1.ValueProgress) {
+	byWarning := make(map[string][]string)
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		if warning := p.warningFor(answers[node]); warning != "" && !p.isIntroduced[node] {
+			byWarning[warning] = append(byWarning[warning], term.SafeText(node))
+		}
+		p.isIntroduced[node] = true
+	}
+	for _, warning := range slices.Sorted(maps.Keys(byWarning)) {
+		p.output.Print(fmt.Sprintf("secgossip: on %s, %s", strings.Join(byWarning[warning], ", "), warning))
+	}
+}
+
+func (p *rolloutPrinter) warningFor(answer *secgossipv1.ValueProgress) string {
+	switch facts := answer.GetRollout(); {
+	case answer == nil:
+		return "an older version may ignore values, so that a rollback with set skips the host"
+	case verdict.LacksValueHandler(answer) && facts.GetHasEventHandler():
+		return fmt.Sprintf("the handler has only user:%s, so a rollback with set skips the host; add set:%[1]s", p.name)
+	case facts.GetSkipsOlderEvents():
+		return ""
+	case verdict.LacksValueHandler(answer):
+		return fmt.Sprintf("an older version has no handler for set:%s, so a rollback with set skips the host", p.name)
+	case facts == nil:
+		return "an older version runs the handlers again for the value, on all such hosts at once; upgrade it there"
+	}
+	return "an older version may run its step even after a rollback by event; upgrade it there"
+}
+
+// listHints returns advice for the hosts that have stopped a rollout.
+func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
+	longerWait := "--wait=done:20m"
+	if p.isForValue {
+		longerWait = "--timeout 20m"
+	}
+	var repeaters []string
+	for _, h := range r.Hosts {
+		state := verdict.State(h.Verdict)
+		switch {
+		case h.EventID == "" || state.IsOK():
+			continue
+		case state == verdict.Failed && p.output.HasPrintedFailure(h.Node):
+		case state == verdict.Running, state == verdict.Failing:
+			hints = append(hints, problem.Do("the run goes on; if it needs more time, use {}", longerWait))
+		default:
+			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID}, state))
+		}
+		if p.wasUnsettled[h.Node] {
+			repeaters = append(repeaters, term.SafeText(h.Node))
+		}
+	}
+	if len(repeaters) > 0 {
+		hints = append(hints, problem.Do("each rollout begins at {}, where the latest run has not succeeded. "+
+			"To exclude a host, remove its handler for {} and run {} there, or stop its agent",
+			strings.Join(repeaters, ", "), p.name, problem.OnOther("secgossip reload")))
+	}
+	return slices.CompactFunc(hints, problem.Fix.Equal)
+}
+
+// listRollbackHints returns the commands that take all hosts of a stopped `set --rolling` back to the stored value.
+func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
+	present := cmp.Or(NewValueView(r.Value), &ValueView{Name: p.name, Value: "EARLIER-TEXT"})
+	hints := []problem.Fix{problem.Do("to go back, run {}", problem.Here(present.SetCommand("--wait")))}
+	skipped := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
+		return term.SafeText(h.Node), p.eventHosts[h.Node] && verdict.State(h.Verdict) != verdict.NoHandler
+	})
+	if len(skipped) == 0 {
+		return hints
+	}
+	event := term.CommandWithText(present.Value, "event", "--wait=done", "--node",
+		shell.Quote(strings.Join(skipped, ",")),
+		p.name)
+	return append(hints, problem.Do("no handler has set:{} on {}, so also run {}", p.name, strings.Join(skipped, ", "),
+		problem.Here(event)))
+}

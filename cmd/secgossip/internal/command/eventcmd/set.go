@@ -1,0 +1,138 @@
+package eventcmd
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/newroot"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// explainSetFlag adds a hint to a flag error of `set`, for example if the flag exists only for `event`.
+func explainSetFlag(cmd *cobra.Command, err error) error {
+	wrong := fmt.Errorf("%w: %w", session.ErrUsage, err)
+	switch text := err.Error(); {
+	case strings.Contains(text, "--node"), strings.Contains(text, "--tag"):
+		return problem.New(wrong, "a value is for all hosts. To try a release on some hosts, use {}. That command "+
+			"also has --tag and --rolling", problem.Here("secgossip event --node NODE NAME VALUE"))
+	case strings.Contains(text, "--wait"):
+		return problem.New(wrong, "write --wait alone: it waits for the handlers, as long as --timeout")
+	case strings.Contains(text, "shorthand"):
+		return problem.New(wrong, "put -- before a value that begins with a dash. Flags have two dashes")
+	}
+	return cli.FlagError(cmd, err)
+}
+
+func NewSetCmd(e *cli.Env) *cobra.Command {
+	var waits, showsOutput bool
+	cmd := &cobra.Command{
+		Use:     "set NAME VALUE",
+		Short:   "Set a value for the handlers of present and later hosts",
+		Example: "  secgossip set --wait deploy v1.2.4\n  secgossip set --rolling 1 deploy v1.3.0",
+		Args:    cli.WithArgsHint(cli.UsageArgs(cobra.ExactArgs(2)), "=", "put a space between the name and the value, not ="),
+	}
+	cmd.SetFlagErrorFunc(explainSetFlag)
+	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
+	cmd.Flags().BoolVar(&waits, "wait", false, "wait for the handlers, and show the result on each host")
+	rolling := addRollingFlag(cmd)
+	addOutputFlag(cmd, &showsOutput)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := checkRollingFlag(cmd, *rolling); err != nil {
+			return err
+		}
+		if err := checkOutputFlag(showsOutput, waits || *rolling > 0, "--wait or --rolling"); err != nil {
+			return err
+		}
+		if *limit <= 0 {
+			return fmt.Errorf("%w: --timeout %s: want a positive duration", session.ErrUsage, *limit)
+		}
+		wait := handlerWait{limit: *limit, showsOutput: showsOutput}
+		req := rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}
+		if args[1] == "-" && cmd.ArgsLenAtDash() < 0 {
+			if req.Text, err = readValueText(e); err != nil {
+				return err
+			}
+		}
+		newroot.WarnOfLastList(e, "this value")
+		open := e.CopyWithTimeout(min(e.Timeout, *limit)).Connect
+		if *rolling > 0 {
+			if err := req.Check(); err != nil {
+				return fmt.Errorf("%w: %w", session.ErrUsage, err)
+			}
+			return session.Use(open, func(s *session.Session) error {
+				return cli.Interruptibly(cmd.Context(), func(ctx context.Context) error {
+					return setRolling(ctx, e, s, req, *rolling, wait)
+				})
+			})
+		}
+		if !waits {
+			wait.limit = 0
+		}
+		return changeValue(cmd.Context(), e, open, req, wait)
+	}
+	return cmd
+}
+
+// readValueText returns stdin without its last line end, so that `echo v2` and the argument v2 give the same text.
+func readValueText(e *cli.Env) ([]byte, error) {
+	const lineEnd = "\r\n"
+	text, err := io.ReadAll(io.LimitReader(e.Stdin, int64(rpcauth.MaxValueText+len(lineEnd)+1)))
+	if line, hasEnd := bytes.CutSuffix(text, []byte("\n")); hasEnd {
+		text = bytes.TrimSuffix(line, []byte("\r"))
+	}
+	if len(text) > rpcauth.MaxValueText {
+		return nil, fmt.Errorf("%w: the value on stdin exceeds the limit of %d bytes", session.ErrUsage,
+			rpcauth.MaxValueText)
+	}
+	return text, err
+}
+
+// changeValue sets or unsets a value and prints the result. With a positive wait.limit, it waits for the handlers.
+func changeValue(ctx context.Context, e *cli.Env, open func() (*session.Session, error), req rpcauth.ValueRequest, wait handlerWait) error {
+	if err := req.Check(); err != nil {
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	s, err := open()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var answer *secgossipv1.SetValueResponse
+	if req.Unset {
+		answer, err = s.Unset(ctx, req.Name)
+	} else {
+		answer, err = s.Set(ctx, req.Name, req.Text)
+	}
+	if err != nil {
+		return explainValueError(s.ExplainCallError(err), req.Name)
+	}
+	e.RecordChange("the value of %s was changed", req.Name)
+	view := NewValueView(answer.GetValue())
+	view.ReplacedValue, view.OlderNodes = NewValueView(answer.GetFormer()), answer.GetOlderNodes()
+	e.PrintText("%s", view.summary())
+	if wait.limit > 0 {
+		return cli.Interruptibly(ctx, func(ctx context.Context) error {
+			return awaitValue(ctx, e, s, verdict.Set, answer.GetValue(), view, wait)
+		})
+	}
+	if !req.Unset {
+		warnOfUnhandledValue(ctx, e, s, req.Name)
+	}
+	if err := e.PrintJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
+		return err
+	}
+	return problem.New(fmt.Errorf("%w: %s", session.ErrValuesIgnored,
+		term.SafeText(strings.Join(view.OlderNodes, ", "))),
+		"{}", verdict.Set.Hint(verdict.Subject{}, verdict.TooOld))
+}

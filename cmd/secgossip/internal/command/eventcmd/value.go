@@ -1,0 +1,117 @@
+package eventcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// ValueView is the JSON output for a value. A value is a named text that `set` stores in the cluster, and that each
+// host passes to its handlers.
+type ValueView struct {
+	Name      string    `json:"name"`
+	Value     string    `json:"value"`                  // empty after unset
+	Base64    []byte    `json:"value_base64,omitempty"` // only if the value is not UTF-8
+	ID        string    `json:"id"`
+	Number    uint64    `json:"number"`
+	SetBy     string    `json:"set_by"`
+	SetAt     time.Time `json:"set_at"`
+	IsRevoked bool      `json:"client_evicted"`
+
+	ReplacedValue *ValueView       `json:"replaces,omitempty"`
+	OlderNodes    []string         `json:"too_old,omitempty"`
+	Hosts         *[]hostValueView `json:"hosts,omitempty"` // only for `get NAME`, `set --wait` and `ui`
+
+	steps []client.RolloutHost // only for `set --rolling`
+}
+
+func NewValueView(v *secgossipv1.Value) *ValueView {
+	if v == nil {
+		return nil
+	}
+	view := &ValueView{
+		Name: v.GetName(), Value: string(v.GetText()), ID: v.GetId(), Number: v.GetNumber(),
+		SetBy: v.GetPrincipal(), SetAt: v.GetTime().AsTime(), IsRevoked: v.GetRevoked(),
+	}
+	if !utf8.Valid(v.GetText()) {
+		view.Base64 = v.GetText()
+	}
+	return view
+}
+
+// Describe returns the text of the value, the name of the client that set the value, and the time of that change.
+func (v *ValueView) Describe() string {
+	return fmt.Sprintf("%s, set by %s at %s", term.SafeText(v.Value), term.SafeText(v.SetBy),
+		v.SetAt.UTC().Format(time.RFC3339))
+}
+
+// SetCommand returns the command that sets the value again.
+func (v *ValueView) SetCommand(flags ...string) string {
+	return term.CommandWithText(v.Value, slices.Concat([]string{"set"}, flags, []string{term.QuoteName(v.Name)})...)
+}
+
+// summary returns the line that set and unset print.
+func (v *ValueView) summary() string {
+	switch {
+	case v.Value == "" && v.ReplacedValue == nil:
+		return fmt.Sprintf("%s had no value.", v.Name)
+	case v.Value == "":
+		return fmt.Sprintf("%s is unset. It was %s.", v.Name, v.ReplacedValue.Describe())
+	case v.ReplacedValue == nil:
+		return fmt.Sprintf("%s is %s.", v.Name, term.SafeText(v.Value))
+	}
+	return fmt.Sprintf("%s is %s. It was %s.", v.Name, term.SafeText(v.Value), v.ReplacedValue.Describe())
+}
+
+// explainValueError adds the next step to an error of a call about values.
+func explainValueError(err error, name string) error {
+	switch code := connect.CodeOf(err); {
+	case errors.Is(err, client.ErrValue):
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
+	case errors.Is(err, client.ErrNoValue):
+		return problem.New(err, "{} lists all values, and {} sets this one", problem.Here("secgossip get"),
+			problem.Here("secgossip set {1} VALUE", name))
+	case code == connect.CodeUnimplemented:
+		return problem.OldAgent.Wrap(errors.New("this agent is too old for values"), "upgrade it, and run {}",
+			problem.Here("systemctl restart secgossip"))
+	case code == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NoKeeper):
+		return problem.New(err, "{} shows whether a keeper is alive and up to date. Events work without a keeper",
+			problem.Here("secgossip status"))
+	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
+		return problem.New(err, "{} shows the present value. You can safely run the command again",
+			problem.Here("secgossip get {1}", name))
+	}
+	return err
+}
+
+// WarnOfRevokedValues prints the commands that renew the values of evicted clients.
+func WarnOfRevokedValues(ctx context.Context, e *cli.Env, s *session.Session) {
+	if !s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor) {
+		return
+	}
+	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))
+	if err != nil {
+		return // an older agent has no values
+	}
+	for _, v := range listed.GetValues() {
+		if v.GetRevoked() {
+			e.Warn("no host starts this value of {} any more. If it is right, renew it: {}",
+				term.SafeText(v.GetPrincipal()),
+				problem.Here(NewValueView(v).SetCommand()))
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package eventcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+// awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
+// has passed. It prints the result.
+func awaitValue(
+	ctx context.Context, e *cli.Env, s *session.Session, command verdict.Command, value *secgossipv1.Value, view *ValueView,
+	wait handlerWait,
+) error {
+	output := console.NewRunPrinter(s, view.Name, e.Stderr, wait.showsOutput)
+	stopOutput := output.Follow(ctx, view.ID)
+	noteVanished := prepareVanishedNote(ctx, e, s, view.Name)
+	deadline := time.Now().Add(wait.limit)
+	hosts, err := s.WaitValue(ctx, value, wait.limit)
+	// On the host socket, follow a replaced value, because a deploy may happen while the host boots.
+	for s.Operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
+		if value, _ = s.Get(ctx, view.Name); value == nil {
+			break
+		}
+		*view = *NewValueView(value)
+		e.PrintText("%s is now %s.", term.SafeText(view.Name), view.Describe())
+		hosts, err = s.WaitValue(ctx, value, time.Until(deadline))
+	}
+	stopOutput()
+	isReplaced := errors.Is(err, client.ErrValueReplaced)
+	if err != nil && !isReplaced && ctx.Err() == nil {
+		return errors.Join(e.PrintJSON(view), problem.New(
+			fmt.Errorf("the value is set, but its progress is not known: %w", s.ExplainStreamEnd(err)),
+			"when the agent answers again, {} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name)))
+	}
+	output.PrintRuns(ctx, lists.Convert(hosts, func(h client.HostProgress) console.HostRun {
+		return console.HostRun{Node: h.Node, Id: h.ValueID, State: h.State, HasNoNotes: !h.MayHaveNotes}
+	}))
+	view.addHosts(hosts)
+	if err := e.PrintResult(view, func(w io.Writer) { term.WriteTable(w, view.hostRows(command)) }); err != nil {
+		return err
+	}
+	noteVanished()
+	states, runID := make(map[string]verdict.State), view.ID
+	for _, h := range hosts {
+		if states[h.Node] = verdict.State(h.Verdict); h.State == client.StateFailed {
+			runID = h.ValueID // another job may have set the same text
+		}
+	}
+	without := verdict.ListHosts(states, verdict.NoHandler)
+	isExplained := s.Operator != nil && // the explanation needs a query
+		explainMissingHandlers(ctx, e, s, view.Name, len(hosts), without)
+	switch {
+	case ctx.Err() != nil:
+		return problem.New(ctx.Err(), "{} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name))
+	case isReplaced:
+		return problem.New(err, "{} shows the present value", problem.Here("secgossip get {1}", view.Name))
+	case len(without) == len(hosts):
+		return dropHintIf(isExplained, problem.New(errors.New("the value is set, but no host has a handler for it"),
+			"add the filter set:{} to a handler, and reload the agent: the handler then runs for the value", view.Name))
+	}
+	about := verdict.Subject{
+		ID: term.SafeText(runID), Name: view.Name, Text: term.SafeText(view.Value),
+		SetAgain: problem.Here(view.SetCommand("--wait")),
+	}
+	summary := command.Summarize(about, states)
+	if summary.Exit != verdict.Success {
+		warnOfMissedRoot(ctx, e, s)
+	}
+	return session.SummaryError(summary, session.ErrUnanswered)
+}

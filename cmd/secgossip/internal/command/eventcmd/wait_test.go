@@ -1,0 +1,52 @@
+package eventcmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
+)
+
+func TestWaitFlagAcceptsADurationOrDone(t *testing.T) {
+	for text, want := range map[string]eventWait{
+		"10s": {limit: 10 * time.Second}, "5 min": {limit: 5 * time.Minute},
+		"done": {limit: defaultHandlerWait, isForHandlers: true}, "Done": {limit: defaultHandlerWait, isForHandlers: true}, "done:20m": {limit: 20 * time.Minute, isForHandlers: true},
+		"": {}, "done:": {}, "done20m": {}, "donee": {}, "0s": {}, "done:2h": {}, "30": {},
+	} {
+		var got eventWait
+		if err := got.Set(text); got != want || (err == nil) == (want == eventWait{}) {
+			t.Errorf("%q: got %+v, %v, want %+v", text, got, err, want)
+		}
+		again := eventWait{}
+		if want != again && (again.Set(got.String()) != nil || again != got) {
+			t.Errorf("%q is written as %q, which is read as %+v", text, got.String(), again)
+		}
+	}
+}
+
+func TestHostResultsDetermineTheExitCode(t *testing.T) {
+	type hosts = map[string]verdict.State
+	for _, test := range []struct {
+		states hosts
+		code   int
+		text   string
+	}{
+		{hosts{"a": verdict.Done, "b": verdict.NoHandler}, session.ExitDone, ""},
+		{hosts{"a": verdict.NoHandler, "b": verdict.NoHandler}, session.ExitFailed, "no host has a handler"},
+		{nil, session.ExitFailed, "no host has a handler"},
+		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, session.ExitSilent, "handlers are not done on c; not received by b"},
+		{hosts{"a": verdict.Failed, "b": verdict.NotReceived}, session.ExitFailed, "handlers failed on a; not received by b"},
+		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, session.ExitFailed, "handlers never run on a, b"},
+		{hosts{"a": verdict.Received, "b": verdict.Done}, session.ExitSilent, "received, but no result from a"},
+	} {
+		code, text := session.ExitDone, ""
+		if err := resultError("00", test.states); err != nil {
+			code, text = session.ExitCode(err), err.Error()
+		}
+		if code != test.code || !strings.Contains(text, test.text) {
+			t.Errorf("%v: got %d, %q, want %d, %q", test.states, code, text, test.code, test.text)
+		}
+	}
+}

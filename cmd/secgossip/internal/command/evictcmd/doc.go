@@ -1,0 +1,2 @@
+// Package evictcmd has the commands evict, ban and unban, with the procedure after a theft.
+package evictcmd

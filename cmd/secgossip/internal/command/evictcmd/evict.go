@@ -1,0 +1,234 @@
+package evictcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/setupcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// invitedView is the JSON output about the hosts and clients that a revoked client has invited.
+type invitedView struct {
+	Invitees             []enrollmentView `json:"invited,omitempty"`    // invited identities that remain valid
+	UnrecordedIdentities []enrollmentView `json:"unrecorded,omitempty"` // valid identities whose inviter is unknown
+	// keepers that did not report their enrollments
+	SilentKeepers []string `json:"silent_keepers,omitempty"`
+
+	isKindUnknown bool // the agent has no identity with this name and kind
+}
+
+type enrollmentView struct {
+	Kind         string    `json:"kind"`
+	Name         string    `json:"name"`
+	PrincipalKey string    `json:"principal_key"`
+	StartTime    time.Time `json:"since"`
+	Inviter      string    `json:"by,omitempty"`
+	Grants       []string  `json:"grants,omitempty"`
+}
+
+// revokeName asks the agent to revoke a name. Unless the user gave a kind, the agent decides whether the name
+// is a host, a client or both.
+func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) error {
+	e, req := c.e, c.req
+	order := &secgossipv1.RevokeNameRequest{
+		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: c.isRecursive,
+	}
+	switch {
+	case req.GetClient():
+		order.Kind = "client"
+	case c.isHostOnly:
+		order.Kind = "node"
+	}
+	hadRootBan := c.verb() == secgossip.VerbUnban && hasRootBan(ctx, s, req.GetName())
+	lacksInvitation := rpcauth.IsInvitation(req.GetName()) && setupcmd.IsInvitationUnknown(ctx, s, req.GetName())
+	answer, err := s.RevokeName(ctx, order)
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		if c.isRecursive {
+			return problem.OldAgent.Wrap(
+				errors.New("that agent is older than this command, and does not record inviters"),
+				"upgrade secgossip there, or call another keeper with --rpc-addr")
+		}
+		if order.Kind == "" {
+			e.Warn("that agent is older than this command: for a client of this name, run it again with --client")
+		}
+		return c.revokeOneKind(ctx, s)
+	}
+	if err != nil {
+		return explainRevoke(err)
+	}
+	view := revokedViewOf(answer.GetDone())
+	view.addInvited(answer)
+	if c.verb() == secgossip.VerbUnban {
+		isNode := func(r revocationView) bool { return r.Kind == "node" }
+		view.LiftsRootBan = hadRootBan && slices.ContainsFunc(view.Revocations, isNode)
+	} else {
+		c.checkName(&view, answer, lacksInvitation && !answer.GetHasInvitation())
+	}
+	if err := showRevoked(ctx, e, s, view, req); err != nil {
+		return err
+	}
+	if answer.GetCallerStays() {
+		e.Warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it",
+			term.SafeText(req.GetName())))
+	}
+	if c.verb() != secgossip.VerbUnban {
+		eventcmd.WarnOfRevokedValues(ctx, e, s)
+		setupcmd.WarnOfOpenInvitations(ctx, e, s, req.GetName())
+	}
+	warnOfEvictedKeeper(ctx, e, s, view, req)
+	return cmp.Or(c.checkInvited(answer), c.judgeRevocation(ctx, s, view, answer.GetUnknown()))
+}
+
+// checkInvited returns an error if --with-invited has left invited identities valid. Without that flag, it only warns
+// if the hosts of an invitation are unknown.
+func (c *revokeCommand) checkInvited(answer *secgossipv1.RevokeNameResponse) error {
+	name := term.SafeText(c.req.GetName())
+	isUnknown := rpcauth.IsInvitation(name) && !answer.GetHasInvitation() && c.verb() != secgossip.VerbUnban
+	where := problem.Do("repeat this at the upgraded keeper that printed the invitation, or find its hosts with {}",
+		problem.Here("secgossip pki list"))
+	switch {
+	case c.isRecursive && isTokenName(name):
+		return problem.New(errors.New("only the token is revoked, because --with-invited needs the name of its client"),
+			"find that name with {}, and run {}",
+			problem.Here("secgossip pki list"), problem.Here("secgossip evict client NAME --with-invited"))
+	case isUnknown && c.isRecursive:
+		return problem.New(fmt.Errorf("%s is only closed, because its hosts are unknown here", name), "{}", where)
+	case isUnknown:
+		c.e.Warn("{} is only closed, because its hosts are unknown here; {}", name, where)
+	case c.isRecursive && len(answer.GetInvited()) > 0 && answer.GetDone().GetCheck() == nil: // an older agent
+		return problem.New(fmt.Errorf("only %s is revoked, and the identities that it has invited stay valid: %s",
+			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "the agent's log has the reason"))),
+			"evict the identities that you do not trust one by one")
+	}
+	return nil
+}
+
+func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
+	view.Invitees, view.UnrecordedIdentities = lists.Convert(answer.GetInvited(), viewOfEnrollment),
+		lists.Convert(answer.GetUnrecorded(), viewOfEnrollment)
+	view.SilentKeepers, view.isKindUnknown = answer.GetSilent(), answer.GetUnknown()
+}
+
+// warnOfEvictedKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.
+// The warning requires a client that may list members.
+func warnOfEvictedKeeper(
+	ctx context.Context, e *cli.Env, s *session.Session, view revokedView, req *secgossipv1.RevokeRequest,
+) {
+	isHost := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() }
+	if secgossip.Verb(req.GetVerb()) == secgossip.VerbUnban || !slices.ContainsFunc(view.Revocations, isHost) {
+		return
+	}
+	isKeeper := func(m *secgossipv1.Member) bool { return m.GetName() == req.GetName() && m.GetKeeper() }
+	if slices.ContainsFunc(cluster.FetchMembers(ctx, s), isKeeper) {
+		e.Warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {} with the root key",
+			req.GetName(), problem.Here("secgossip evict {1} --since TIME --via HOST", req.GetName()))
+		e.Warn("if it was only lost or retired, {} makes the eviction final. Run that before you reuse the name, "+
+			"and cancel it if its plan has a line \"returns\"",
+			problem.Here("secgossip evict {1} --via HOST", req.GetName()))
+		e.Warn("any other client on that host stays valid, such as operator on the first keeper. {} ends it",
+			problem.Here("secgossip evict client NAME"))
+		warnOfStrandedClients(ctx, e, s, req.GetName())
+	}
+}
+
+func viewOfEnrollment(enrollment *secgossipv1.Enrollment) enrollmentView {
+	return enrollmentView{
+		Kind: cluster.KindText(enrollment.GetClient()), Name: enrollment.GetName(), PrincipalKey: enrollment.GetPrincipalKey(),
+		StartTime: enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
+	}
+}
+
+// subjectText returns the revoked name, with a note if both a host and a client of that name were revoked.
+func (view *revokedView) subjectText(name string) string {
+	var kinds []string
+	for _, r := range view.Revocations {
+		if r.Name == name && !slices.Contains(kinds, r.Kind) {
+			kinds = append(kinds, r.Kind)
+		}
+	}
+	if len(kinds) < 2 || view.isKindUnknown {
+		return term.SafeText(name)
+	}
+	return term.SafeText(name) + ", the host and the client"
+}
+
+// showInvited prints the identities that were evicted together with a client, and the invited identities that
+// remain valid.
+func showInvited(e *cli.Env, w io.Writer, view revokedView, name string) {
+	with := lists.NamesWhere(view.Revocations, func(r revocationView) (string, bool) {
+		if strings.HasPrefix(r.Name, "key.") {
+			r.Name = cmp.Or(view.check.GetHolders()[r.PrincipalKey], r.Name)
+		}
+		return r.Kind + " " + term.SafeText(r.Name), r.Name != name
+	})
+	if len(with) > 0 {
+		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
+	}
+	if len(view.Invitees) > 0 {
+		fmt.Fprint(w, e.Hint("\n{} has invited these identities, which stay valid. "+
+			"Evict those that you do not trust, or all: {}\n",
+			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
+		term.WriteTable(w, enrollmentRows(view.Invitees))
+	}
+	if len(view.UnrecordedIdentities) > 0 {
+		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, "+
+			"or `pki issue` created them. If it was %s, evict them too.\n", term.SafeText(name))
+		term.WriteTable(w, enrollmentRows(view.UnrecordedIdentities))
+	}
+}
+
+// enrollmentRows returns one table row for each host and client, with its latest enrollment.
+func enrollmentRows(all []enrollmentView) [][]string {
+	latest := make(map[[2]string]time.Time)
+	for _, enrollment := range all {
+		if key := [2]string{enrollment.Kind, enrollment.Name}; enrollment.StartTime.After(latest[key]) {
+			latest[key] = enrollment.StartTime
+		}
+	}
+	rows := [][]string{{"KIND", "NAME", "SINCE", "INVITED BY", "RIGHTS"}}
+	for _, enrollment := range all {
+		key := [2]string{enrollment.Kind, enrollment.Name}
+		if since, ok := latest[key]; !ok || !enrollment.StartTime.Equal(since) {
+			continue
+		}
+		delete(latest, key)
+		rows = append(rows, []string{
+			enrollment.Kind, term.SafeText(enrollment.Name), term.FormatDate(enrollment.StartTime),
+			term.SafeText(enrollment.Inviter), term.SafeText(strings.Join(enrollment.Grants, ",")),
+		})
+	}
+	return rows
+}
+
+func NewEvictCmd(e *cli.Env) *cobra.Command {
+	c := &revokeCommand{e: e}
+	cmd := c.configureCmd(&cobra.Command{
+		Use:   "evict [client|node] NAME",
+		Short: "Lock out a host or client that is stolen or untrusted",
+		Example: "  secgossip evict web-7 --reason stolen\n  secgossip evict client alice --with-invited\n" +
+			"  secgossip evict web-1 --since 2026-12-20 --via root@198.51.100.9",
+	}, completeRevocable(e))
+	c.theft = &theftCommand{revokeCommand: c}
+	c.theft.addFlags(cmd)
+	cmd.Flags().BoolVar(&c.isList, "list", false, "list the revocations and the trust list, and change nothing")
+	return cmd
+}

@@ -1,0 +1,54 @@
+package evictcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// ShowLastList prints the hosts that stay, and the clients, values and bans that are newer than the first list.
+func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) error {
+	s := last.Session
+	// An empty request returns the values, as for the plan of the first list.
+	stored, err := rpc.CallWithTimeout(ctx, s.Timeout, s.TakeTrustList, new(secgossipv1.TakeTrustListRequest))
+	if err != nil {
+		return s.ExplainCallError(err)
+	}
+	view := &theftView{Values: lists.Convert(stored.GetValues(), eventcmd.NewValueView), laptopClient: string(s.Operator.Name)}
+	for _, ban := range last.Revocations {
+		if secgossip.Verb(ban.GetVerb()) == secgossip.VerbBan {
+			view.addCancellation(cancelledView{
+				Kind: cluster.KindText(ban.GetClient()), Name: ban.GetName(), Verb: secgossip.Verb(ban.GetVerb()),
+				KnownSince: ban.GetIssued().AsTime(), SignedBy: ban.GetKeeper(), Reason: ban.GetReason(),
+			}, "")
+		}
+	}
+	// Only an upgraded keeper lists clients.
+	enrolled, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListEnrollments, new(secgossipv1.ListEnrollmentsRequest))
+	for _, client := range enrolled.GetEnrollments() {
+		if client.GetClient() && !client.GetRevoked() {
+			view.InvalidatedIdentities = append(view.InvalidatedIdentities,
+				recoveryIdentityView{Kind: pki.KindClient.String(), Name: client.GetName()})
+		}
+	}
+	nodes := last.Rotation.Stolen.Nodes
+	names := lists.Convert(nodes, func(node homedir.ListedNode) string { return string(node.Name) })
+	fmt.Fprintf(w, "This rotation ends a theft. The new root key will keep only these hosts: %s. "+
+		"All other hosts, clients, values and bans end.\n", strings.Join(names, ", "))
+	fmt.Fprintln(w, keepPlanText)
+	view.showInvitations(w)
+	view.showValues(w)
+	view.showCancellations(w)
+	return nil
+}

@@ -1,0 +1,38 @@
+package evictcmd
+
+import (
+	"fmt"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/newroot"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+const thiefHasSSHText = "Remove the stolen laptop's ssh key from all hosts. " +
+	"A host on which the thief was root needs its own eviction."
+
+// checkStolenClient returns a usage error unless name is the client of this laptop.
+func (c *theftCommand) checkStolenClient(home homedir.Home, name pki.Name) error {
+	wrongPlace := problem.New(
+		fmt.Errorf("%w: a trust list is for a stolen host, or for a stolen laptop with the root key", session.ErrUsage),
+		"for another client, leave out --since and --stay. For that laptop, restore its backup, and add --via HOST")
+	if c.via == "" {
+		return wrongPlace
+	}
+	token, err := home.ClientToken()
+	if err != nil {
+		return err
+	}
+	if !home.HasClientAlone() {
+		return wrongPlace
+	}
+	if token.Subject != name {
+		return problem.New(
+			fmt.Errorf("%w: the client of this home is %s, and not %s", session.ErrUsage, token.Subject, name),
+			"if the thief has the root key, name {}: that ends all clients. Otherwise run {}",
+			token.Subject, problem.Here("secgossip evict client {1}", name))
+	}
+	return newroot.CheckPassphraseFlags(home, c.root, c.newPassphrase)
+}

@@ -1,0 +1,172 @@
+package evictcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// This file shows the evictions, bans and values that a trust list ends, with the commands that repeat them.
+
+// cancelledView is a ban that the trust list ends, or the eviction of a node that returns.
+type cancelledView struct {
+	Kind       string         `json:"kind"`
+	Name       string         `json:"name"`
+	Verb       secgossip.Verb `json:"verb"`
+	IsKeeper   bool           `json:"keeper"`
+	KnownSince time.Time      `json:"known_since"`
+	SignedBy   string         `json:"signed_by"`
+	Reason     string         `json:"reason"`
+	Command    string         `json:"command"` // repeats the eviction or ban
+}
+
+// safeValueView is the value of a name at the time of --since.
+type safeValueView struct {
+	Name       string    `json:"name"`
+	Value      string    `json:"value"` // empty if the name was unset
+	SetBy      string    `json:"set_by"`
+	KnownSince time.Time `json:"known_since"`
+	Command    string    `json:"command,omitempty"` // sets the value again
+	EvictedBy  string    `json:"client_evicted_by,omitempty"`
+}
+
+// addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
+func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string) {
+	for _, cancelled := range plan.Cancelled {
+		verb := secgossip.VerbEvict
+		if cancelled.IsBan {
+			verb = secgossip.VerbBan
+		}
+		view.addCancellation(cancelledView{
+			Kind: cancelled.Kind.String(), Name: string(cancelled.Name), Verb: verb, IsKeeper: cancelled.IsKeeper,
+			KnownSince: cancelled.Since.UTC(), SignedBy: string(cancelled.Keeper), Reason: cancelled.Reason,
+		}, rootFile)
+	}
+	for _, value := range plan.SafeValues {
+		safeValue := safeValueView{
+			Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC(),
+		}
+		if safeValue.EvictedBy = string(value.EvictedBy); safeValue.Value != "" && safeValue.EvictedBy == "" {
+			safeValue.Command = (&eventcmd.ValueView{Name: safeValue.Name, Value: safeValue.Value}).SetCommand()
+		}
+		view.SafeValues = append(view.SafeValues, safeValue)
+	}
+	view.Undecided = lists.Convert(plan.Undecided, func(name pki.Name) string { return string(name) })
+}
+
+// addCancellation adds a revocation with the command that repeats it.
+func (view *theftView) addCancellation(cancelled cancelledView, rootFile string) {
+	cancelled.Command = fmt.Sprintf("secgossip %s %s %s", cancelled.Verb, cancelled.Kind, term.QuoteName(cancelled.Name))
+	// The attacker may have chosen the reason, so include it only if it needs no escaping.
+	isPlain := term.SafeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
+	if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {
+		cancelled.Command += " --reason " + shell.Quote(cancelled.Reason)
+	}
+	if cancelled.IsKeeper && view.via != "" { // under a trust list, only the root key evicts a keeper
+		cancelled.Command += " --via " + shell.Quote(view.via)
+	}
+	if cancelled.IsKeeper && (view.via == "" || rootFile != "") {
+		cancelled.Command += " --root-file " + shell.Quote(cmp.Or(rootFile, "FILE"))
+	}
+	view.Cancelled = append(view.Cancelled, cancelled)
+}
+
+// showCancelled prints all cancelled evictions and bans. It has no limit, because the attacker could otherwise hide an
+// eviction among many others.
+func (view *theftView) showCancelled(w io.Writer) {
+	if len(view.Cancelled) == 0 {
+		return
+	}
+	header := []string{"CANCELLED", "KIND", "VERB", "KNOWN HERE SINCE", "SIGNED BY", "REASON"}
+	term.WriteTable(w, term.TableOf(header, view.Cancelled, func(cancelled cancelledView) []string {
+		kind := cancelled.Kind
+		if cancelled.IsKeeper {
+			kind = "keeper"
+		}
+		return []string{
+			term.SafeText(cancelled.Name), kind, string(cancelled.Verb),
+			cancelled.KnownSince.Format(time.RFC3339), term.SafeText(cancelled.SignedBy),
+			term.SafeText(cmp.Or(cancelled.Reason, "-")),
+		}
+	}))
+}
+
+// showCancellations prints the cancelled evictions and bans, and the commands that repeat them.
+func (view *theftView) showCancellations(w io.Writer) {
+	if len(view.Cancelled) == 0 {
+		return
+	}
+	var commands []string
+	hasNode := false
+	for _, cancelled := range view.Cancelled {
+		isOwn := cancelled.Kind == pki.KindClient.String() && cancelled.Name == view.laptopClient
+		if !isOwn && !slices.Contains(commands, cancelled.Command) {
+			commands = append(commands, cancelled.Command)
+		}
+		hasNode = hasNode || cancelled.Kind == pki.KindNode.String()
+	}
+	view.showCancelled(w)
+	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Repeat those that you have ordered:")
+	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
+	switch {
+	case len(view.Undecided) > 0:
+		fmt.Fprintf(w, "An evicted host would return, so the command signs nothing yet: if the attacker has ordered "+
+			"that eviction, add --stay %[1]s. If you have, add --without %[1]s.\n", strings.Join(view.Undecided, ","))
+	case view.DryRun && hasNode:
+		fmt.Fprintln(w, "A host that returns gets the new gossip key. To keep it out, add --without NAME.")
+	}
+}
+
+// showValues prints the commands that set the values again. With --since, it offers only the values from that time.
+func (view *theftView) showValues(w io.Writer) {
+	if view.since == "" {
+		if len(view.Values) > 0 {
+			fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each first:")
+		}
+		for _, v := range view.Values {
+			fmt.Fprintf(w, "  %s\n", v.SetCommand())
+		}
+		return
+	}
+	var commands, doubtful []string
+	for _, safeValue := range view.SafeValues {
+		if safeValue.Command != "" {
+			commands = append(commands, safeValue.Command)
+		} else if safeValue.Value != "" {
+			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s",
+				term.SafeText(safeValue.Name), term.SafeText(safeValue.Value),
+				term.SafeText(safeValue.SetBy), term.SafeText(safeValue.EvictedBy)))
+		}
+	}
+	if len(commands) > 0 {
+		fmt.Fprintf(w,
+			"The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
+			strings.Join(commands, "\n  "))
+	}
+	if len(doubtful) > 0 {
+		fmt.Fprintf(w, "These values from before --since end, and their clients were evicted. "+
+			"Set a value again only if the attacker has ordered that eviction:\n  %s\n", strings.Join(doubtful, "\n  "))
+	}
+	later := slices.DeleteFunc(slices.Clone(view.Values), func(v *eventcmd.ValueView) bool {
+		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safeValue safeValueView) bool {
+			return safeValue.Name == v.Name && safeValue.Value == v.Value
+		})
+	})
+	if len(later) > 0 {
+		fmt.Fprintln(w, "These values end. They may be from the attacker or an evicted client, so do not copy them:")
+	}
+	for _, v := range later {
+		fmt.Fprintf(w, "  # %s: %s\n", term.SafeText(v.Name), v.Describe()) // harmless if pasted into a shell
+	}
+}

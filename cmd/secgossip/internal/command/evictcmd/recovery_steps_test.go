@@ -1,0 +1,45 @@
+package evictcmd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+func TestValueOfAnEvictedClientIsShownOnlyAsAComment(t *testing.T) {
+	plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{since: "2026-12-20"}
+	plan.SafeValues = slices.Grow(plan.SafeValues, 2)[:2] // the type of an element is internal to package secgossip
+	safe, doubtful := &plan.SafeValues[0], &plan.SafeValues[1]
+	safe.Name, safe.Text, safe.Client = "proxy", []byte("on"), "alice"
+	doubtful.Name, doubtful.Text, doubtful.Client, doubtful.EvictedBy = "deploy", []byte("evil\nreboot"), "ci", "web-1"
+	view.addCancellations(plan, "")
+	var out strings.Builder
+	view.showValues(&out)
+	got := out.String()
+	if !strings.Contains(got, "secgossip set proxy on") || strings.Contains(got, "secgossip set deploy") ||
+		!strings.Contains(got, "# deploy: ") || !strings.Contains(got, "evicted by web-1") ||
+		strings.Contains(got, "\nreboot") {
+		t.Errorf("got %q, want a command for proxy, and a comment of one line for deploy", got)
+	}
+}
+
+func TestNamesFromAHostStayOneArgument(t *testing.T) {
+	for name, want := range map[string]string{"x;touch mark": "'x;touch mark'", "--home=x": "' --home=x'"} {
+		plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{since: "2026-12-20"}
+		plan.SafeValues, plan.Cancelled = slices.Grow(plan.SafeValues, 1)[:1], slices.Grow(plan.Cancelled, 1)[:1]
+		plan.SafeValues[0].Name, plan.SafeValues[0].Text, plan.Cancelled[0].Name = name, []byte("on"), pki.Name(name)
+		view.addCancellations(plan, "")
+		view.InvalidatedIdentities = []recoveryIdentityView{{Kind: "client", Name: name}, {Kind: "node", Name: name}}
+		var out strings.Builder
+		view.showValues(&out)
+		view.showCancellations(&out)
+		view.showInvitations(&out)
+		if got := strings.Count(out.String(), want); got != 4 {
+			t.Errorf("%d commands have %s, want 4:\n%s", got, want, &out)
+		}
+	}
+}

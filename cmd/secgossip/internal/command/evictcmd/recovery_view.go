@@ -1,0 +1,322 @@
+package evictcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/newroot"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// maxTheftRows limits the invalidated identities in the text output. An attacker who has a keeper's key can sign
+// any number of identities.
+const maxTheftRows = 20
+
+const keepPlanText = "Keep this plan. Run the commands in it only when the emergency is over."
+
+// theftView is the JSON output of `evict --since` and `evict --stay`.
+type theftView struct {
+	Name                  string                 `json:"name"`
+	DryRun                bool                   `json:"dry_run"`
+	Correction            bool                   `json:"correction"`
+	ClientsEnded          bool                   `json:"clients_ended"`
+	KeptNodes             []recoveryIdentityView `json:"stay"`
+	InvalidatedIdentities []recoveryIdentityView `json:"ended"`
+	Bans                  []bannedView           `json:"bans_ended"`
+	Values                []*eventcmd.ValueView  `json:"values_ended,omitempty"`
+	SafeValues            []safeValueView        `json:"values_before,omitempty"`
+	Cancelled             []cancelledView        `json:"cancelled,omitempty"`
+	Undecided             []string               `json:"undecided,omitempty"`
+	NewClient             bool                   `json:"new_client"`
+	NewKeeper             bool                   `json:"new_keeper"`
+	ConfirmedNodes        []string               `json:"confirmed"`
+	OlderNodes            []string               `json:"too_old"`
+	MissingNodes          []string               `json:"missing"`
+	Root                  *newroot.View          `json:"root,omitempty"` // only for a stolen laptop
+
+	node         pki.Name
+	hadClient    bool
+	since        string // the absolute time of --since; empty without that flag
+	isFinished   bool   // no further trust list will follow
+	isRootStolen bool
+	isLaptop     bool // Name is the client of a stolen laptop
+
+	via          string
+	laptopClient string // name of the client that the root key certifies again; empty on a node
+}
+
+type recoveryIdentityView struct {
+	Kind         string    `json:"kind"`
+	Name         string    `json:"name"`
+	PrincipalKey string    `json:"principal_key"`
+	KnownSince   time.Time `json:"known_since"`
+	Keeper       bool      `json:"keeper"`
+	Reason       string    `json:"why,omitempty"`
+}
+
+type bannedView struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+}
+
+// addPlan adds the content of a plan. rootFile is the argument of --root-file.
+func (view *theftView) addPlan(plan *trustlist.Plan, rootFile string) {
+	view.Correction, view.ClientsEnded, view.NewKeeper = plan.IsCorrection, plan.EndsClients, !plan.HasKeeper
+	view.KeptNodes = lists.Convert(plan.Stay, viewOfRecoveryIdentity)
+	view.InvalidatedIdentities = lists.Convert(plan.Ended, viewOfRecoveryIdentity)
+	view.node, view.isRootStolen, view.Bans = plan.Node, plan.IsRootStolen, []bannedView{}
+	for _, ban := range plan.Bans {
+		view.Bans = append(view.Bans, bannedView{ban.Kind.String(), string(ban.Name)})
+	}
+	view.since = plan.FormatSince()
+	view.addAnswers(nil)
+	view.addCancellations(plan.Recovery, rootFile)
+	if plan.EndsClients {
+		view.Values = lists.Convert(plan.Values, eventcmd.NewValueView)
+	}
+}
+
+func (view *theftView) addResult(result *trustlist.Result) {
+	view.NewClient, view.hadClient, view.NewKeeper = result.HasNewClient, result.HadClient, result.IsNewKeeper
+	view.addAnswers(result.Spread)
+	view.isFinished = result.IsFinished
+	view.Root = newroot.ViewOfReplacement(result.Root)
+}
+
+func viewOfRecoveryIdentity(identity homedir.RecoveryIdentity) recoveryIdentityView {
+	return recoveryIdentityView{
+		identity.Kind.String(), string(identity.Name), pkiflag.Fingerprint(identity.Key[:]),
+		identity.Since.UTC(), identity.IsKeeper, identity.Why,
+	}
+}
+
+func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
+	view.ConfirmedNodes, view.OlderNodes = append([]string{}, answer.GetConfirmed()...),
+		append([]string{}, answer.GetOlder()...)
+	view.MissingNodes = append([]string{}, answer.GetMissing()...)
+}
+
+// asError returns the error for the exit code.
+func (view *theftView) asError() error {
+	missing := lists.Convert(view.MissingNodes, term.SafeText)
+	if view.isLaptop {
+		missing = nil // the rotation has the later result
+	}
+	err := session.SilentNodesError(missing,
+		"no action needed: these hosts get the trust list from the first "+
+			"member they meet. Until then they may accept the attacker")
+	if len(view.OlderNodes) > 0 {
+		err = errors.Join(problem.New(
+			fmt.Errorf("%w: %s", session.ErrMembersTooOld, term.SafeText(strings.Join(view.OlderNodes, ", "))),
+			"upgrade secgossip there now, keepers first"), err)
+	}
+	return err
+}
+
+// showPlan prints the effects of the list that the operator must know before the passphrase. The command may stop
+// before its result, and a repetition no longer finds the values, bans and clients that have ended.
+func (view *theftView) showPlan(w io.Writer, hasNewRoot bool) {
+	if !view.DryRun { // the result of a dry run has these parts
+		fmt.Fprintln(w, keepPlanText)
+		showIdentities(w, "ENDED", view.InvalidatedIdentities, maxTheftRows)
+		view.showInvitations(w)
+		view.showValues(w)
+		view.showCancellations(w)
+	}
+	if view.since != "" {
+		fmt.Fprintf(w, "This plan uses --since %s.\n", view.since)
+	}
+	switch {
+	case !view.Correction:
+		fmt.Fprintln(w, "This is a new trust list. It ends all clients, open invitations, values and bans.")
+	case view.ClientsEnded:
+		fmt.Fprintln(w, "This is a correction of the trust list. It ends a further key, and so all clients.")
+	default:
+		fmt.Fprintln(w, "This is a correction of the trust list. Clients that were invited since the first list stay. "+
+			"After a new theft, add --again.")
+	}
+	if view.NewKeeper {
+		fmt.Fprintf(w, "No keeper stays, so the root key will make %s a keeper.\n", view.node)
+	}
+	if view.isLaptop {
+		fmt.Fprintf(w, "Client %s will get a new key, and a new root key will replace the stolen key.\n", view.Name)
+	}
+	if view.isLaptop && hasNewRoot {
+		fmt.Fprintln(w, "An earlier command has made that new root key, and this command continues its work.")
+	}
+	if view.isRootStolen {
+		fmt.Fprintln(w, thiefHasSSHText)
+	}
+}
+
+// showRootKey prints the state of a stolen root key, and the steps that are left.
+func (view *theftView) showRootKey(w io.Writer, e *cli.Env) {
+	if view.Root != nil {
+		view.Root.Show(w)
+	}
+	switch {
+	case view.isFinished:
+		newroot.ShowEndOfEmergency(e, w)
+	case view.isLaptop:
+		fmt.Fprintln(w, "The emergency is not over. Its last step will end all clients, values and bans again.")
+	default:
+		fmt.Fprintln(w, e.Hint("The stolen root key still works. Run {} before you invite a host or a client.",
+			problem.Here("secgossip pki rotate --again")))
+	}
+	fmt.Fprintln(w, thiefHasSSHText)
+}
+
+func (view *theftView) show(w io.Writer, e *cli.Env) {
+	view.showSummary(w, e)
+	if view.DryRun {
+		showIdentities(w, "STAYS", view.KeptNodes, len(view.KeptNodes))
+	}
+	showIdentities(w, "ENDED", view.InvalidatedIdentities, maxTheftRows)
+	if view.DryRun || view.isFinished {
+		view.showInvitations(w)
+		view.showValues(w)
+	}
+	view.showCancellations(w)
+	if view.DryRun {
+		return
+	}
+	if view.Root == nil { // otherwise the table of the rotation follows
+		writeNodeStates(w, stateRows("confirmed", view.ConfirmedNodes),
+			stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.OlderNodes),
+			stateRows("not reached", view.MissingNodes))
+	}
+	if view.isRootStolen {
+		view.showRootKey(w, e)
+	}
+	if view.since == "" {
+		fmt.Fprintln(w, "If one of these hosts is the attacker's, run the command again without its name.")
+	} else {
+		fmt.Fprintf(w, "If one of these hosts is the attacker's, run the command again with an earlier time than %s.\n",
+			view.since)
+	}
+	fmt.Fprintln(w, e.Hint("The hosts need some seconds to connect again and to change the gossip key: {}",
+		problem.Here("secgossip status --wait converged")))
+}
+
+func (view *theftView) showSummary(w io.Writer, e *cli.Env) {
+	nodes := fmt.Sprintf("%d nodes stay", len(view.KeptNodes))
+	if len(view.KeptNodes) == 1 {
+		nodes = "1 node stays"
+	}
+	switch {
+	case view.DryRun && view.ClientsEnded:
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would end.\n", view.Name, nodes)
+	case view.DryRun:
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients that were invited since the first list stay.\n",
+			view.Name, nodes)
+	case view.ClientsEnded:
+		fmt.Fprintf(w, "%s: evicted. %s. All clients ended.\n", view.Name, nodes)
+	default:
+		fmt.Fprintf(w,
+			"%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n",
+			view.Name, nodes)
+	}
+	if view.ClientsEnded && view.isFinished {
+		fmt.Fprintln(w, e.Hint("All open invitations ended. {} creates a new one.",
+			problem.Here("secgossip invite NAME")))
+	}
+	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
+		return identity.Name == view.Name
+	}); i >= 0 && !view.isLaptop {
+		fmt.Fprintf(w, "The new %s, known here since %s, stays.\n",
+			view.Name, term.FormatDate(view.KeptNodes[i].KnownSince))
+	}
+	switch {
+	case view.via != "" && view.DryRun: // the plan names a new keeper
+	case view.via != "" && view.NewKeeper:
+		fmt.Fprintf(w, "No other keeper is left, so %s is a keeper now.\n", view.node)
+	case view.NewKeeper && view.DryRun:
+		fmt.Fprintf(w, "No keeper stays, so this host, %s, would become a keeper.\n", view.node)
+	case view.NewKeeper:
+		fmt.Fprintf(w, "No other keeper is left, so this host, %s, is a keeper now.\n", view.node)
+	}
+	switch {
+	case view.laptopClient != "" && !view.DryRun && view.isRootStolen && view.ClientsEnded:
+		fmt.Fprintln(w, e.Hint("This home's client, {}, has a new key. In files of signers, replace the stolen key "+
+			"with the line of {}.", view.laptopClient, problem.Here("secgossip pki signer")))
+	case view.laptopClient != "" && !view.DryRun:
+		fmt.Fprintf(w, "The root key has certified this home's client, %s, again.\n", view.laptopClient)
+	case view.NewClient && view.hadClient:
+		fmt.Fprintln(w, "This host has a new client, operator. The former client is in client.old.")
+	case view.NewClient:
+		fmt.Fprintln(w, "This host has a new client, operator.")
+	}
+	keepers := lists.NamesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) {
+		return term.SafeText(identity.Name), identity.Keeper
+	})
+	if view.ClientsEnded && !view.NewKeeper && view.via == "" && !slices.Contains(keepers, string(view.node)) {
+		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n",
+			strings.Join(keepers, " or "))
+	}
+}
+
+// showIdentities prints a table of at most limit identities.
+func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit int) {
+	if len(all) == 0 {
+		return
+	}
+	rows := [][]string{{title, "KIND", "KNOWN HERE SINCE", "KEY", "WHY"}}
+	for _, identity := range all[:min(len(all), limit)] {
+		kind := identity.Kind
+		if identity.Keeper {
+			kind = "keeper"
+		}
+		rows = append(rows, []string{
+			term.SafeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339),
+			identity.PrincipalKey[:8], term.SafeText(identity.Reason),
+		})
+	}
+	term.WriteTable(w, rows)
+	if len(all) > limit {
+		fmt.Fprintf(w, "and %d more; --json shows all\n", len(all)-limit)
+	}
+}
+
+// showInvitations prints the commands that invite the invalidated identities again.
+func (view *theftView) showInvitations(w io.Writer) {
+	var invitations []string
+	for _, identity := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", term.QuoteName(identity.Name))
+		if view.via != "" {
+			line = fmt.Sprintf("secgossip invite %s --via HOST", term.QuoteName(identity.Name))
+		}
+		if identity.Kind == pki.KindClient.String() {
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", term.QuoteName(identity.Name))
+		}
+		isTaken := identity.Kind == pki.KindClient.String() && identity.Name == cmp.Or(view.laptopClient, "operator") ||
+			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool {
+				return other.Name == identity.Name && other.Kind == identity.Kind
+			})
+		if !isTaken && !slices.Contains(invitations, line) {
+			invitations = append(invitations, line)
+		}
+	}
+	if len(invitations) > 0 {
+		fmt.Fprintf(w, "Some of these may be the attacker's. Invite only your own.\n"+
+			"First move the old home of a host away, or the folder client in the home of a client:\n  %s\n",
+			strings.Join(invitations, "\n  "))
+	}
+	if view.ClientsEnded {
+		fmt.Fprintln(w, "Clients that this host has not seen end too, such as those on keepers. They are in no table.")
+	}
+}

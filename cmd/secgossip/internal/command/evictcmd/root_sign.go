@@ -1,0 +1,155 @@
+package evictcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/agentlist"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/identity/rootplan"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// rootRevocation is the eviction, ban or unban of a node with the root key.
+type rootRevocation struct {
+	*revokeCommand
+	home     homedir.Home
+	plan     []rootplan.Line
+	returned []string  // keepers that become valid again
+	signedAt time.Time // not later than the date of the signed revocations
+	viaNode  string    // the name that the host of --via claims; empty without --via
+}
+
+// revokeByRoot signs the revocation with the root key, and sends it to an agent as the home's client.
+func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
+	e, req := c.e, c.req
+	if req.GetClient() {
+		return problem.New(
+			fmt.Errorf("%w: the root key signs no revocation of a single client", session.ErrUsage),
+			"leave out --via, --root-file and --passphrase-file. If the laptop with the root key was stolen, run {}",
+			problem.Here("secgossip evict client {1} --since TIME --via HOST", req.GetName()))
+	}
+	home, dir, err := e.HomeWithStateDir()
+	if err != nil {
+		return err
+	}
+	r := &rootRevocation{revokeCommand: c, home: home}
+	err = r.signOrder(ctx, homedir.RevokeOrder{
+		Verb: c.verb(), Name: req.GetName(), Reason: req.GetReason(), StateDir: dir,
+	})
+	isRefused := errors.Is(err, secgossip.ErrRevoke)
+	switch {
+	case isRefused && c.via == "" && home.HasClientAlone():
+		return problem.New(err, "this home has no records of the cluster: name a member by --via")
+	case isRefused && c.verb() == secgossip.VerbUnban && !c.isHostOnly:
+		return e.CallAgent(ctx, c.revokeName) // the node has no ban, but the client may have a ban
+	case err != nil:
+		return err
+	}
+	return e.CallWith(ctx, r.connect, r.sendSigned)
+}
+
+// signOrder signs with the records of this home, or of the host of --via.
+func (r *rootRevocation) signOrder(ctx context.Context, order homedir.RevokeOrder) error {
+	ctx, stop := cli.UntilSignal(ctx)
+	defer stop()
+	var err error
+	if r.via != "" {
+		err = r.signVia(ctx, order)
+	} else {
+		err = r.signHere(ctx, order)
+	}
+	if err == nil && ctx.Err() != nil {
+		return errors.New("interrupted; nothing was revoked")
+	}
+	return err
+}
+
+func (r *rootRevocation) signHere(ctx context.Context, order homedir.RevokeOrder) error {
+	records, err := r.home.ReadOwnRecords(order.StateDir, time.Now())
+	if err != nil {
+		return err
+	}
+	if r.plan, err = records.DescribeRevocation(order, time.Now()); err != nil {
+		return err
+	}
+	// Home.RevokeByRoot reads the records again, because the backup of --root-file may add a root key.
+	return r.signPlan(ctx, func(ask homedir.Passphrase) ([][]byte, []string, error) {
+		return r.home.RevokeByRoot(order, ask, time.Now())
+	})
+}
+
+func (r *rootRevocation) signVia(ctx context.Context, order homedir.RevokeOrder) error {
+	return r.e.WithLaptop(ctx, r.via, func(ctx context.Context, laptop via.Laptop) error {
+		return laptop.UseRecords(order.Name, func(records via.Records) (err error) {
+			if r.plan, err = records.DescribeRevocation(order, time.Now()); err != nil {
+				return err
+			}
+			r.viaNode = string(laptop.Membership.Node)
+			showPlan(r.e, laptop.Host, r.plan)
+			return r.signPlan(ctx, func(ask homedir.Passphrase) ([][]byte, []string, error) {
+				return records.RevokeByRoot(order, ask, time.Now())
+			})
+		})
+	})
+}
+
+// signPlan warns of each keeper that returns, and then calls sign with the prompt for the passphrase.
+func (r *rootRevocation) signPlan(
+	ctx context.Context, sign func(homedir.Passphrase) (signed [][]byte, returned []string, err error),
+) error {
+	for _, line := range r.plan {
+		if line.Action == rootplan.Returns {
+			r.e.Warn("keeper {} returns with this plan, because {} has revoked it. "+
+				"To keep it out, stop before the passphrase, and run {}. If you just did, repeat this in a minute",
+				term.SafeText(line.Name), r.req.GetName(),
+				problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
+		}
+	}
+	return pkiflag.WithRoot(ctx, r.e, r.home, r.root, func(ask homedir.Passphrase) (err error) {
+		r.signedAt = time.Now().Truncate(time.Second)
+		r.req.Signed, r.returned, err = sign(ask)
+		return err
+	})
+}
+
+// connect returns a session that avoids the agent of the revoked node, and calls the host of --via last.
+func (r *rootRevocation) connect() (*session.Session, error) {
+	e := r.e
+	if list, err := agentlist.Read(e, r.home); err == nil && e.RPCAddr == "" { // e.Connect reports the error
+		if agents := r.orderAgents(list.Agents); len(agents) > 0 && !slices.Equal(agents, list.Agents) {
+			return e.ConnectTo(agentlist.Join(agents, ","))
+		}
+	}
+	return e.Connect()
+}
+
+func (r *rootRevocation) orderAgents(all []homedir.Agent) []homedir.Agent {
+	var first, last []homedir.Agent
+	for _, agent := range all {
+		switch {
+		case r.isTarget(agent.Node) && len(all) > 1:
+			r.e.Warn("{} is an agent of this client. After its eviction, run {}",
+				agent.Node, problem.Here("secgossip agents remove {1}", agent.Node))
+		case r.via != "" && agent.Node == r.viaNode:
+			last = append(last, agent)
+		default:
+			first = append(first, agent)
+		}
+	}
+	return append(first, last...)
+}
+
+// isTarget reports whether the command locks the node out.
+func (r *rootRevocation) isTarget(node string) bool {
+	return node == r.req.GetName() && r.verb() != secgossip.VerbUnban
+}

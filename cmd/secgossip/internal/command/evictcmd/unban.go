@@ -1,0 +1,15 @@
+package evictcmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+)
+
+func NewUnbanCmd(e *cli.Env) *cobra.Command {
+	return (&revokeCommand{e: e}).configureCmd(&cobra.Command{
+		Use:     "unban [client|node] NAME",
+		Short:   "Lift a ban, so that the name can be invited again",
+		Example: "  secgossip unban node web-7",
+	}, completeBannedNames(e))
+}

@@ -1,0 +1,14 @@
+package keyscmd
+
+import "github.com/spf13/cobra"
+
+func NewKeygenCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:     "keygen",
+		Short:   "Explain that keepers create all gossip keys",
+		Example: "  secgossip keys rotate",
+		Args:    cobra.ArbitraryArgs,
+		Hidden:  true,
+		RunE:    func(*cobra.Command, []string) error { return errTypedKey },
+	}
+}

@@ -1,0 +1,212 @@
+package keyscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+func NewKeysCmd(e *cli.Env) *cobra.Command {
+	steps := cli.HideCommands(newKeysInstallCmd(e), newKeysUseCmd(e), newKeysRemoveCmd(e))
+	return cli.NewGroupCmd("keys", "List and rotate gossip keys", "  secgossip keys rotate",
+		append([]*cobra.Command{newKeysStatusCmd(e), newKeysListCmd(e), newRotateCmd(e), newResealCmd(e)}, steps...)...)
+}
+
+func newRotateCmd(e *cli.Env) *cobra.Command {
+	req := new(secgossipv1.RotateKeysRequest)
+	cmd := configureRotationCmd(e, &cobra.Command{
+		Use:     "rotate",
+		Short:   "Replace the gossip key on all nodes",
+		Example: "  secgossip keys rotate --dry-run",
+	}, req)
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show which members a rotation would reach")
+	return cmd
+}
+
+// errTypedKey is returned if a user handles a gossip key as in Serf. It omits the argument, which may be a secret.
+var errTypedKey = problem.New(
+	fmt.Errorf("%w: gossip keys are made by keepers and never typed, copied or shown", session.ErrUsage),
+	"{} makes the first one, {} the next", problem.Here("secgossip init"), problem.Here("secgossip keys rotate"))
+
+func newKeysInstallCmd(e *cli.Env) *cobra.Command {
+	return configureRotationCmd(e, &cobra.Command{
+		Use:     "install",
+		Short:   "Create a new gossip key and send it to all nodes",
+		Example: "  secgossip keys install",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return errTypedKey
+			}
+			return nil
+		},
+	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_INSTALL})
+}
+
+func newKeysUseCmd(e *cli.Env) *cobra.Command {
+	return configureRotationCmd(e, &cobra.Command{
+		Use:     "use [N]",
+		Short:   "Switch all nodes to epoch N (default: the newest)",
+		Example: "  secgossip keys use 7",
+		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_USE})
+}
+
+func newKeysRemoveCmd(e *cli.Env) *cobra.Command {
+	return configureRotationCmd(e, &cobra.Command{
+		Use:     "remove N",
+		Short:   "Remove an unused epoch from all nodes",
+		Example: "  secgossip keys remove 6",
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_REMOVE})
+}
+
+// configureRotationCmd makes cmd request a key rotation or one step of a rotation. The optional argument of cmd is the
+// epoch number.
+func configureRotationCmd(e *cli.Env, cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *cobra.Command {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		for _, text := range args {
+			number, err := strconv.ParseUint(text, 10, 64)
+			if err != nil || number == 0 {
+				return fmt.Errorf("%w: epoch %q: want a number from `keys list`", session.ErrUsage, text)
+			}
+			req.Epoch = number
+		}
+		return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+			return rotateEpoch(ctx, e, s, req)
+		})
+	}
+	e.AddLongTimeout(cmd)
+	return cmd
+}
+
+// summaryView is the JSON output of `keys rotate`.
+type summaryView struct {
+	Epoch         uint64   `json:"epoch"`
+	PreviousEpoch uint64   `json:"previous"`
+	Fingerprint   string   `json:"fingerprint,omitempty"`
+	UsingCount    uint32   `json:"using"`
+	MissingNodes  []string `json:"missing"`
+	IsRemoved     bool     `json:"removed"`
+	DurationMS    uint64   `json:"duration_ms"`
+}
+
+func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgossipv1.RotateKeysRequest) error {
+	stream, err := s.RotateKeys(ctx, req)
+	if err != nil {
+		return err
+	}
+	progress := term.NewProgress(e.Stderr, time.Now())
+	_, isTerminal := term.TerminalOf(e.Stdout)
+	var summary *secgossipv1.RotationSummary
+	for summary == nil {
+		message, err := stream.Receive()
+		if errors.Is(err, io.EOF) {
+			return errors.New("the agent ended the rotation without a result")
+		}
+		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
+			return problem.NotKeeper.Wrap(err,
+				"if a rotation is under way, wait for it. Otherwise call a keeper with a correct clock, with --rpc-addr")
+		}
+		if err != nil {
+			return err
+		}
+		for _, p := range message.GetProgress() {
+			state := term.SafeText(p.GetState())
+			if p.GetState() == "removed" &&
+				(isTerminal || req.GetStep() != secgossipv1.RotationStep_ROTATION_STEP_REMOVE) {
+				state = "done" // "web-1: removed" would read like an eviction
+			}
+			progress.ShowState(term.SafeText(p.GetNode()), state, term.DetailSuffix(p.GetDetail()), time.Now())
+		}
+		summary = message.GetSummary()
+	}
+	progress.Erase()
+	view := summaryView{
+		Epoch: summary.GetEpoch(), PreviousEpoch: summary.GetPrevious(), Fingerprint: summary.GetFingerprint(),
+		UsingCount: summary.GetUsing(), MissingNodes: append([]string{}, summary.GetMissing()...),
+		IsRemoved:  summary.GetRemoved(),
+		DurationMS: summary.GetDurationMs(),
+	}
+	if !req.GetDryRun() {
+		e.RecordChange("epoch %d was %s", view.Epoch, rotationStepVerb(req.GetStep()))
+	}
+	err = e.PrintResult(view, func(w io.Writer) {
+		for _, name := range view.MissingNodes {
+			progress.MarkNotReached(term.SafeText(name))
+		}
+		rows := progress.Rows()
+		if isTerminal && !req.GetDryRun() {
+			describeKeyChange(e, w, view, req.GetStep(), len(rows)-1)
+		} else {
+			describeRotation(e, w, view, req)
+		}
+		term.WriteTable(w, rows)
+	})
+	return cmp.Or(err, session.SilentNodesError(view.MissingNodes,
+		"a host that is off fetches the key when it is back. If a host is alive, {} shows why it has not followed",
+		problem.Here("secgossip status")))
+}
+
+func rotationStepVerb(step secgossipv1.RotationStep) string {
+	switch step {
+	case secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
+		return "installed"
+	case secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
+		return "removed"
+	}
+	return "put into use"
+}
+
+// describeKeyChange prints the result for a terminal.
+func describeKeyChange(e *cli.Env, w io.Writer, v summaryView, step secgossipv1.RotationStep, hostCount int) {
+	key := fmt.Sprintf("Gossip key %d (%s)", v.Epoch, term.SafeText(v.Fingerprint))
+	hosts := fmt.Sprintf("%d of %d hosts", v.UsingCount, hostCount)
+	switch {
+	case step == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
+		fmt.Fprint(w, e.Hint("{} is installed on {}. Activate it with {}.\n",
+			key, hosts, problem.Here("secgossip keys use")))
+	case step == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
+		fmt.Fprintf(w, "Gossip key %d is deleted on %s.\n", v.Epoch, hosts)
+	case v.IsRemoved:
+		fmt.Fprintf(w, "%s is in use on %s. They have dropped the old key.\n", key, hosts)
+	default:
+		fmt.Fprintf(w, "%s is in use on %s. Hosts that are not done may still accept the old key.\n", key, hosts)
+	}
+}
+
+// describeRotation prints the result for scripts, whose wording is fixed.
+func describeRotation(e *cli.Env, w io.Writer, v summaryView, req *secgossipv1.RotateKeysRequest) {
+	took := fmt.Sprintf("on %d nodes after %d ms", v.UsingCount, v.DurationMS)
+	if v.UsingCount == 1 {
+		took = fmt.Sprintf("on 1 node after %d ms", v.DurationMS)
+	}
+	switch {
+	case req.GetDryRun():
+		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
+	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
+		fmt.Fprint(w, e.Hint("Epoch {} ({}) is installed {}; activate it with {}.\n", v.Epoch,
+			term.SafeText(v.Fingerprint),
+			took, problem.Here("secgossip keys use")))
+	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
+		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
+	case v.IsRemoved:
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n",
+			v.Epoch, term.SafeText(v.Fingerprint), took, v.PreviousEpoch)
+	default:
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n",
+			v.Epoch, term.SafeText(v.Fingerprint), took, v.PreviousEpoch)
+	}
+}

@@ -1,0 +1,116 @@
+package keyscmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+)
+
+// epochView is one epoch (a numbered gossip key) in the JSON output of `keys list`.
+type epochView struct {
+	Number      uint64    `json:"number"`
+	IsPrimary   bool      `json:"primary"`
+	State       string    `json:"state"`
+	CreatedAt   time.Time `json:"created"`
+	Fingerprint string    `json:"fingerprint"`
+	HeldBy      uint32    `json:"held_by"`
+	SealedCount uint64    `json:"sealed"`
+}
+
+func newKeysListCmd(e *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Short:   "List the agent's epochs, without the secret keys",
+		Example: "  secgossip keys list --json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
+				if err != nil {
+					return err
+				}
+				views := lists.Convert(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
+					return epochView{
+						Number: k.GetNumber(), IsPrimary: k.GetPrimary(),
+						State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
+						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), SealedCount: k.GetSealed(),
+					}
+				})
+				return e.PrintResult(map[string][]epochView{"epochs": views}, func(w io.Writer) {
+					term.WriteTable(w, epochRows(views))
+				})
+			})
+		},
+	}
+}
+
+func epochRows(views []epochView) [][]string {
+	return term.TableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
+		views, func(v epochView) []string {
+			return []string{
+				fmt.Sprint(v.Number), term.SafeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
+				term.SafeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount),
+			}
+		})
+}
+
+func newKeysStatusCmd(e *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "status",
+		Short:   "Show the epoch of each node and the acting keeper",
+		Example: "  secgossip keys status",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
+				if err != nil {
+					return err
+				}
+				view := cluster.KeysStatusOf(answer, time.Now())
+				return e.PrintResult(view, func(w io.Writer) { printKeysStatus(w, view) })
+			})
+		},
+	}
+}
+
+func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
+	if v.PrimaryEpoch == 0 {
+		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
+	} else {
+		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, term.SafeText(v.Fingerprint),
+			scalar.FormatDuration(time.Duration(max(v.AgeSeconds, 0))*time.Second))
+	}
+	if v.Signer != "" {
+		fmt.Fprintf(w, "Keeper %s signed it %s.\n", term.SafeText(v.Signer),
+			term.SafeText(audit.DescribeEpochReason(v.Reason)))
+	}
+	if v.NextEpoch > 0 {
+		fmt.Fprintf(w, "A rotation has begun: epoch %d is installed, and not in use yet.\n", v.NextEpoch)
+	}
+	switch {
+	case v.Keeper == "":
+		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
+	case v.IsKeeper:
+		fmt.Fprintf(w, "This keeper, %s, replaces a key after %s. The shortest interval of any keeper wins.\n",
+			term.SafeText(v.Node), scalar.FormatDuration(time.Duration(v.RotateEveryS)*time.Second))
+	case v.Node != "":
+		fmt.Fprintf(w, "%s is no keeper, so its rotate-every has no effect. Keepers such as %s show their interval.\n",
+			term.SafeText(v.Node), term.SafeText(v.Keeper))
+	default:
+		fmt.Fprintf(w, "%s is the acting keeper.\n", term.SafeText(v.Keeper))
+	}
+	term.WriteTable(w, term.TableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes,
+		func(n cluster.NodeEpoch) []string {
+			return []string{term.SafeText(n.Node), term.SafeText(n.Status), fmt.Sprint(n.Epoch), n.State}
+		}))
+}

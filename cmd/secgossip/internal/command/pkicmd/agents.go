@@ -1,0 +1,143 @@
+package pkicmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/agentlist"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// agentView is one agent in the JSON output of `agents`.
+type agentView struct {
+	Node    string `json:"node"`
+	Address string `json:"address"`
+	Error   string `json:"error,omitempty"` // empty if the agent answers
+}
+
+func NewAgentsCmd(e *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "agents",
+		Short:   "List the agents that this client calls",
+		Example: "  secgossip agents",
+		RunE:    withAgentList(e, func(context.Context, *cli.Env, *agentlist.List, []string) error { return nil }),
+	}
+	cmd.AddCommand(&cobra.Command{
+		Use:     "add [NODE@HOST:PORT]...",
+		Short:   "Add agents, by default all keepers that answer",
+		Example: "  secgossip agents add\n  secgossip agents add web-3@192.0.2.33:7373",
+		Args:    cobra.ArbitraryArgs,
+		RunE:    withAgentList(e, addAgents),
+	}, &cobra.Command{
+		Use:     "remove NODE",
+		Short:   "Stop calling the agent of a node",
+		Example: "  secgossip agents remove web-1",
+		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE:    withAgentList(e, removeAgent),
+	})
+	return cmd
+}
+
+// withAgentList returns a RunE function that passes the agents of the home to change, and then prints them.
+func withAgentList(
+	e *cli.Env, change func(ctx context.Context, e *cli.Env, list *agentlist.List, args []string) error,
+) func(*cobra.Command, []string) error {
+	return e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
+		if e.RPCAddr != "" {
+			return fmt.Errorf("%w: --rpc-addr: this command uses the agents that the home lists", session.ErrUsage)
+		}
+		list, err := agentlist.Read(e, home)
+		if err != nil {
+			return err
+		}
+		if err := change(cmd.Context(), e, list, args); err != nil {
+			return err
+		}
+		return printAgents(cmd.Context(), e, list)
+	})
+}
+
+// printAgents prints each agent, and whether it answers.
+func printAgents(ctx context.Context, e *cli.Env, list *agentlist.List) error {
+	var views []agentView
+	for i, err := range agentlist.Check(ctx, e, list.Home, list.Agents) {
+		agent := list.Agents[i]
+		if agent.Node == "" {
+			agent = homedir.AgentAt(list.Operator, agent.Addr) // the check has pinned the node
+		}
+		views = append(views, agentView{Node: agent.Node, Address: agent.Addr})
+		if err != nil {
+			views[i].Error = session.DescribeAgentError(err)
+		}
+	}
+	return e.PrintResult(map[string][]agentView{"agents": views}, func(w io.Writer) {
+		term.WriteTable(w, term.TableOf([]string{"NODE", "ADDRESS", "STATE"}, views, func(v agentView) []string {
+			if v.Error == "" {
+				v.Error = "answers"
+			}
+			return []string{term.SafeText(v.Node), term.SafeText(v.Address), v.Error}
+		}))
+	})
+}
+
+// addAgents adds the agents in args, or the keepers that answer if args is empty.
+func addAgents(ctx context.Context, e *cli.Env, list *agentlist.List, args []string) error {
+	if len(args) == 0 {
+		keepers, err := agentlist.FetchKeepers(ctx, e, list.Home, list.Agents)
+		if err != nil {
+			return err
+		}
+		return agentlist.AddKeepers(ctx, e, list, keepers)
+	}
+	var added []homedir.Agent
+	for _, arg := range args {
+		agent, err := homedir.ParseAgent(arg)
+		if err != nil || agent.Node == "" {
+			return fmt.Errorf("%w: %.64q: want NODE@HOST:PORT, such as web-2@198.51.100.9:7373", session.ErrUsage, arg)
+		}
+		if err := agentlist.CheckAddress(agent.Addr); err != nil {
+			return fmt.Errorf("%w: %.64q: %w", session.ErrUsage, arg, err)
+		}
+		added = append(added, agent)
+	}
+	if err := agentlist.CheckNodeNames(ctx, e, list.Home, added); err != nil {
+		return err
+	}
+	return agentlist.Add(e, list, added)
+}
+
+// removeAgent removes the agents that have the node name or the address in args. The next agent replaces a first agent.
+func removeAgent(_ context.Context, e *cli.Env, list *agentlist.List, args []string) (err error) {
+	isNamed := func(a homedir.Agent) bool { return slices.Contains([]string{a.Node, a.Addr, a.String()}, args[0]) }
+	kept := slices.DeleteFunc(slices.Clone(list.Agents), isNamed)
+	switch {
+	case len(kept) == len(list.Agents):
+		listed := agentlist.Join(list.Agents, ", ")
+		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", session.ErrUsage, args[0],
+			term.SafeText(listed))
+	case len(kept) == 0:
+		return problem.New(fmt.Errorf("%w: a client needs at least one agent", session.ErrUsage),
+			"first add another agent: {}",
+			problem.Here("secgossip agents add NODE@HOST:PORT"))
+	case !isNamed(list.Agents[0]):
+		err = homedir.StoreFurtherAgents(list.Operator, kept[1:])
+	case !list.Home.HasClientAlone():
+		return fmt.Errorf("%w: the first agent of this home must stay, because it serves the commands for this host",
+			session.ErrUsage)
+	default:
+		err = homedir.StoreAllAgents(list.Operator, kept[0], kept[1:])
+	}
+	if err == nil {
+		list.Agents = kept
+		e.RecordChange("the agents of this client were changed")
+	}
+	return err
+}

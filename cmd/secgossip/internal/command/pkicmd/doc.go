@@ -1,0 +1,2 @@
+// Package pkicmd has the commands pki and agents.
+package pkicmd

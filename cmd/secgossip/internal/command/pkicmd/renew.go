@@ -1,0 +1,59 @@
+package pkicmd
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+func newRenewCmd(e *cli.Env) *cobra.Command {
+	var root pkiflag.RootFlags
+	var unlock homedir.Unlock
+	var destination string
+	var hasNewKey bool
+	cmd := &cobra.Command{
+		Use:     "renew",
+		Short:   "Renew a keeper's issuing CA, or a laptop's client",
+		Example: "  secgossip pki renew --via root@203.0.113.7",
+		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			if destination != "" {
+				return renewVia(cmd.Context(), e, home, destination, root, hasNewKey)
+			}
+			if hasNewKey || home.IsLaptop() {
+				return fmt.Errorf("%w: to certify the client of a laptop, name a member by --via", session.ErrUsage)
+			}
+			unlock, dir, err := pkiflag.KeySourceOf(home, unlock)
+			if err != nil {
+				return err
+			}
+			ctx, stop := cli.UntilSignal(cmd.Context())
+			defer stop()
+			var until time.Time
+			if err := pkiflag.WithRoot(ctx, e, home, root, func(ask homedir.Passphrase) (err error) {
+				until, err = home.RenewIssuer(dir, unlock, ask, time.Now())
+				return err
+			}); err != nil {
+				return err
+			}
+			e.RecordChange("the issuing CA of this keeper was renewed")
+			return e.PrintResult(map[string]time.Time{"until": until}, func(w io.Writer) {
+				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n",
+					term.FormatDate(until))
+			})
+		}),
+	}
+	pkiflag.AddUnlockFlags(cmd, &unlock)
+	root.AddFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
+	cmd.Flags().StringVar(&destination, "via", "",
+		"certify this home's client again, with the records of the member `HOST`")
+	cmd.Flags().BoolVar(&hasNewKey, "new-key", false, pkiflag.NewKeyUsage)
+	return cmd
+}

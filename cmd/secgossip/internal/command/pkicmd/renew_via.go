@@ -1,0 +1,55 @@
+package pkicmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// This file has the commands that sign with the root key here, and with the records of the member that --via names.
+
+// renewVia certifies the client of a laptop again, and checks that an agent accepts it.
+func renewVia(
+	ctx context.Context, e *cli.Env, home homedir.Home, destination string, root pkiflag.RootFlags, hasNewKey bool,
+) error {
+	former, err := home.ClientToken()
+	if err != nil {
+		return err
+	}
+	err = e.WithLaptop(ctx, destination, func(ctx context.Context, laptop via.Laptop) error {
+		return laptop.UseRecords("", func(records via.Records) error {
+			return pkiflag.WithRoot(ctx, e, home, root, func(ask homedir.Passphrase) error {
+				return records.RenewClient(hasNewKey, ask)
+			})
+		})
+	})
+	if err != nil {
+		return err
+	}
+	e.RecordChange("client %s was certified again", former.Subject)
+	if hasNewKey {
+		e.Warn("this does not end the former key. After a theft, run {}",
+			problem.Here("secgossip evict client {1} --since TIME --via HOST", former.Subject))
+	}
+	return e.CallWith(ctx, e.ConnectToAnyAgent, func(ctx context.Context, s *session.Session) error {
+		if _, err := s.Members(ctx, client.MemberFilter{}); err != nil {
+			e.Warn("client {} is certified again, but its first call has failed", former.Subject)
+			return err
+		}
+		until, _ := homedir.ClientExpiry(s.Operator, time.Now())
+		return e.PrintResult(map[string]time.Time{"until": until}, func(w io.Writer) {
+			fmt.Fprintf(w, "Client %s works again, until %s. It is renewed while it is in use.\n",
+				former.Subject, term.FormatDate(until))
+		})
+	})
+}

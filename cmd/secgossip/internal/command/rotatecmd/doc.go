@@ -1,0 +1,2 @@
+// Package rotatecmd has the command pki rotate, which replaces the root key.
+package rotatecmd

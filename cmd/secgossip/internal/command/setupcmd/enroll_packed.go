@@ -1,0 +1,134 @@
+package setupcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/pkicmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// readPacked reads the rest of a packed home that begins in text. It returns as soon as the home is complete, because
+// a pipe may stay open.
+func readPacked(text []byte, from io.Reader) (*homedir.Packed, error) {
+	all := append(make([]byte, 0, len(text)+homedir.MaxPacked), text...) // a growing slice would leave copies of keys
+	defer func() { clear(all) }()
+	var ended error
+	for {
+		p, err := homedir.ParsePacked(all)
+		if err == nil {
+			return p, nil
+		}
+		if err != homedir.ErrCutOff || ended != nil {
+			return nil, problem.New(err, "nothing was changed; issue the identity again")
+		}
+		var n int
+		n, ended = from.Read(all[len(all):cap(all)])
+		all = all[:len(all)+n]
+	}
+}
+
+// installPacked stores the identity from `pki issue --out -`, starts or restarts the agent, and prints the result.
+func installPacked(ctx context.Context, e *cli.Env, home homedir.Home, p *homedir.Packed, flags *enrollFlags) (err error) {
+	defer p.Wipe()
+	order := homedir.InstallOptions{RPCAddr: e.RPCAddr}
+	if flags.node != "" {
+		if order.Name, err = pkiflag.ParseName("--node", flags.node); err != nil {
+			return err
+		}
+	}
+	if order.KeeperOptions, err = settings.KeeperOrderOf(home); err != nil {
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	if flags.unlock.Set() {
+		order.Unlock = flags.unlock
+	}
+	first := settingsOfPacked(e, home, p, flags)
+	if order.Config, err = first.MarshalFor(home); err != nil {
+		return fmt.Errorf("the settings in the input are %w: %w", keyring.ErrDamaged, err)
+	}
+	wasKeeper := home.HasIssuer()
+	got, err := home.Install(ctx, p, order, time.Now())
+	if err != nil {
+		return err
+	}
+	if wasKeeper && got.HasReplaced {
+		pkicmd.WarnOfFormerIssuer(e, got.Name)
+	}
+	if !p.HasNode() {
+		e.Warn("the input is a private key, not an invitation, which is normal for a CI secret. " +
+			"If that key was created on a keeper, do not list it as a signer")
+		return printEnrolledClient(e, home, got.Name, got.Cluster)
+	}
+	e.RecordChange("node %s was enrolled in %s", got.Name, home)
+	agentText, err := flags.agent.StartOrRestart(context.WithoutCancel(ctx), home, got.HasReplaced)
+	if err != nil {
+		return err
+	}
+	warnIfAlone(ctx, e, home, flags.agent)
+	return e.PrintResult(map[string]string{"node": string(got.Name), "home": string(home)},
+		func(w io.Writer) {
+			title := string(got.Name)
+			if p.IsKeeper() {
+				title = "the keeper " + title
+			}
+			if got.HasReplaced {
+				fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
+			} else {
+				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, home, agentText)
+			}
+			if !got.HasReplaced && !settings.HasJoinTargets(home) {
+				fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
+			}
+			if p.IsKeeper() {
+				describeKeeperAccess(w, home, got)
+			}
+		})
+}
+
+// settingsOfPacked returns the initial settings for p. Flags and existing settings override the suggestions
+// in p. An existing member needs no join addresses, and keeps its profile.
+func settingsOfPacked(e *cli.Env, home homedir.Home, p *homedir.Packed, flags *enrollFlags) settings.InitialConfig {
+	first := flags.first
+	if own, _ := settings.ReadAdvertise(home); len(own) == 0 && len(first.Advertise) == 0 {
+		first.Advertise = p.Advertise
+	}
+	if home.IsEmpty() {
+		first.RetryJoin, first.Profile = p.Join, p.Profile
+	}
+	switch {
+	case p.HasNode() && e.RPCAddr != "":
+		first.RPCAddr = e.RPCAddr
+	case p.IsKeeper() && settings.RPCAddrOf(home) == "":
+		first.RPCAddr = via.KeeperRPC
+	}
+	return first
+}
+
+// describeKeeperAccess prints how an administrator reaches a new keeper.
+func describeKeeperAccess(w io.Writer, home homedir.Home, got homedir.Installation) {
+	switch listen := settings.RPCListenerOf(home); {
+	case !listen.IsValid():
+	case listen.Addr().IsLoopback():
+		fmt.Fprintf(w, "Clients on other hosts cannot call it, because rpc-addr is %s.\n", listen)
+	default:
+		fmt.Fprintf(w, "Clients on other hosts can call it if the firewall allows port %d, TCP.\n", listen.Port())
+	}
+	if got.HasNewClient {
+		fmt.Fprintf(w, "Commands on this host use the new client %s.\n", got.Name)
+	} else if !home.HasAdminClient(time.Now()) {
+		fmt.Fprintf(w, "This host has no valid client with the grant admin. To invite and evict here, create one, "+
+			"and name it by --home:\n  secgossip --home %s pki issue client %s-admin --grant admin --out %[2]s-admin\n",
+			shell.Quote(string(home)), got.Name)
+	}
+}

@@ -1,0 +1,135 @@
+package setupcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/startup"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+func NewInitCmd(e *cli.Env) *cobra.Command {
+	var cluster, node, destination string
+	var passphrase prompt.NewSource
+	var life time.Duration
+	var agent startup.AgentSetup
+	cmd := &cobra.Command{
+		Use:   "init --cluster NAME --node NAME",
+		Short: "Create a cluster and its first keeper",
+		Example: "  secgossip init --cluster prod --node web-1 --via root@203.0.113.7\n" +
+			"  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
+		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
+			req := homedir.InitRequest{RPCAddr: pkiflag.ClientRPC(e), WorkFactor: e.WorkFactor, Life: life}
+			if req.Cluster, err = pkiflag.ParseName("--cluster", cluster); err != nil {
+				return err
+			}
+			if req.Node, err = pkiflag.ParseName("--node", node); err != nil {
+				return err
+			}
+			if err := pkiflag.CheckLifetime(life); err != nil {
+				return err
+			}
+			first, err := agent.FirstSettings()
+			if err != nil {
+				return err
+			}
+			if destination != "" {
+				return initVia(cmd.Context(), e, home, destination, req, first, passphrase)
+			}
+			if cli.IsLocalAddress(e.RPCAddr) {
+				first.RPCAddr = e.RPCAddr
+			}
+			if e.RPCAddr == "" && settings.RPCAddrOf(home) != "" || strings.HasPrefix(e.RPCAddr, ":") {
+				req.RPCAddr = "" // the operator's client uses the address in the settings
+			}
+			if req.Config, err = first.MarshalFor(home); err != nil {
+				return fmt.Errorf("%w: %w", session.ErrUsage, err)
+			}
+			if err := cmp.Or(passphrase.CheckFlags(home), home.CheckNew(), agent.CheckStartable(home)); err != nil {
+				return err // fail before the passphrase prompt
+			}
+			ctx, stop := cli.UntilSignal(cmd.Context())
+			defer stop()
+			if req.Passphrase, err = e.Prompter.ObtainNewPassphrase(ctx,
+				passphrase, "Passphrase for the root key: "); err != nil {
+				return err
+			}
+			defer clear(req.Passphrase)
+			if err := home.Init(ctx, req, time.Now()); err != nil {
+				return err
+			}
+			e.RecordChange("cluster %s was made in %s", cluster, home)
+			if err := agent.PrepareAndStartService(cmd.Context()); err != nil {
+				return err
+			}
+			return e.PrintResult(map[string]string{"cluster": cluster, "node": node, "home": string(home)},
+				func(w io.Writer) {
+					fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n",
+						cluster, node, home)
+					if passphrase.FileToCreate != "" {
+						fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n",
+							term.SafeText(passphrase.FileToCreate))
+					}
+					if e.RPCAddr != first.RPCAddr {
+						fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, "+
+							"so set rpc-addr in config.yaml to one that it has.\n\n", term.SafeText(e.RPCAddr))
+					}
+					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
+						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.RestartText())
+					}
+					fmt.Fprintln(w, agent.StartText(home))
+					fmt.Fprint(w, e.Hint("Then add another host: {} prints a line to paste there, into {}.\n\n",
+						problem.Here("secgossip invite NAME"), problem.OnOther("secgossip enroll")))
+					fmt.Fprint(w, e.Hint("Then move the root's key to a backup: {}. Keep FILE and its passphrase "+
+						"elsewhere: both together bring the cluster back.\n",
+						problem.Here("secgossip pki move-root FILE")))
+				})
+		}),
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
+	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
+	flags.StringVar(&destination, "via", "", "keep the root key here, and set up the first keeper by ssh to `HOST`")
+	agent.AddFlags(flags)
+	flags.DurationVar(&life, "life", homedir.NodeLife,
+		"make the certificates of this node and the operator valid for this long")
+	pkiflag.AddNewPassphraseFlags(flags, &passphrase, "passphrase-file",
+		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
+	return cmd
+}
+
+// hostAddresses returns the global unicast addresses of this host, including private addresses.
+func hostAddresses() (all []netip.AddrPort) {
+	localAddrs, _ := net.InterfaceAddrs() // after an error, the result is empty
+	for _, address := range localAddrs {
+		prefix, err := netip.ParsePrefix(address.String())
+		if err == nil && prefix.Addr().IsGlobalUnicast() {
+			all = append(all, netip.AddrPortFrom(prefix.Addr(), 0))
+		}
+	}
+	return all
+}
+
+// firstIfAllPrivate returns the first address if all addresses are private, and otherwise the zero address.
+func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
+	isPublic := func(addr netip.AddrPort) bool { return !addr.Addr().IsPrivate() }
+	if len(all) == 0 || slices.ContainsFunc(all, isPublic) {
+		return netip.Addr{}
+	}
+	return all[0].Addr()
+}

@@ -1,0 +1,145 @@
+package setupcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/sshcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/pkiflag"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/startup"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// initVia creates a cluster whose root key and operator stay in home.
+func initVia(
+	ctx context.Context, e *cli.Env, home homedir.Home, destination string,
+	req homedir.InitRequest, first settings.InitialConfig, passphrase prompt.NewSource,
+) error {
+	if req.RPCAddr = e.RPCAddr; strings.HasPrefix(e.RPCAddr, ":") {
+		req.RPCAddr, first.RPCAddr = "", e.RPCAddr
+	}
+	agents, err := homedir.ParseAgents(req.RPCAddr)
+	if req.RPCAddr != "" && err != nil {
+		return fmt.Errorf("%w: --rpc-addr: %w", session.ErrUsage, err)
+	}
+	if err := cmp.Or(passphrase.CheckFlags(home), via.CheckFounding(home, req, destination)); err != nil {
+		return err
+	}
+	return e.WithLaptop(ctx, destination, func(ctx context.Context, laptop via.Laptop) error {
+		ask := pkiflag.RootPassphrase(ctx, e, passphrase.Path())
+		// A repeated line needs no root key any more. It must not report success for a file with another passphrase.
+		if laptop.Membership.Node != "" && home.HasRoot() && passphrase.Path() != "" {
+			if err := home.UseRoot(ask, func(*pki.Authority) error { return nil }); err != nil {
+				return problem.New(err, "the root key keeps the passphrase of the first try. "+
+					"Name that passphrase, or another folder by --home")
+			}
+		}
+		setup := via.Setup{Node: req.Node, IsKeeper: true, Life: req.Life, Settings: first, PublicIP: laptop.PublicIP()}
+		warnOfUncorrectedAddress(e, laptop, setup)
+		result, err := laptop.FoundCluster(ctx, req, setup, func() ([]byte, error) {
+			return e.Prompter.ObtainNewPassphrase(ctx, passphrase, "Passphrase for the root key: ")
+		}, ask)
+		if err != nil {
+			return err
+		}
+		if req.RPCAddr != "" {
+			result.Agent.Addr = agents[0].Addr
+		}
+		if !e.JSON {
+			fmt.Fprint(e.Stdout, e.Hint("Cluster {} is made. Its root key and the client operator are only in {}.\n"+
+				"Make a backup now, and keep it apart from the passphrase: {}\n",
+				req.Cluster, home, problem.Here("secgossip backup FILE")))
+		}
+		if err := reportHost(ctx, e, laptop, setup, result); err != nil {
+			return err
+		}
+		return home.EndFounding()
+	})
+}
+
+// viaFlags holds the flags of `invite --via`.
+type viaFlags struct {
+	destination, role string
+	agent             startup.AgentSetup
+	root              pkiflag.RootFlags
+}
+
+func (f *viaFlags) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.destination, "via", "", "set the host up and start its agent, by ssh to `HOST`")
+	cmd.Flags().StringVar(&f.role, "role", "", "with --via, give the host this `ROLE`. The only role is keeper")
+	f.agent.AddSettingFlags(cmd.Flags())
+	f.root.AddFlags(cmd, "with --role, read the root key's passphrase from `FILE`, - for stdin")
+}
+
+func (f *viaFlags) checkFlags(cmd *cobra.Command, isOneHost bool) error {
+	if f.destination != "" && !isOneHost {
+		return fmt.Errorf("%w: --via sets up one host, so give one NAME and no client", session.ErrUsage)
+	}
+	if f.destination == "" && cmd.Flags().Changed("role") {
+		return problem.New(fmt.Errorf("%w: --role needs --via HOST", session.ErrUsage),
+			"make a keeper with {}",
+			problem.OnRoot("secgossip pki issue node NAME --role keeper --out - | ssh root@HOST secgossip enroll --start"))
+	}
+	for _, flag := range []string{
+		"advertise", "event-handler", "handler-writable", "handler-network", "root-file", "passphrase-file",
+	} {
+		if f.destination == "" && cmd.Flags().Changed(flag) {
+			return fmt.Errorf("%w: --%s needs --via HOST", session.ErrUsage, flag)
+		}
+	}
+	return nil
+}
+
+// inviteVia sets up the host of one invitation.
+func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitationOrder, name pki.Name) (err error) {
+	setup := via.Setup{Node: name}
+	if setup.IsKeeper, err = pkiflag.ParseRole(flags.role); err != nil {
+		return err
+	}
+	if setup.Settings, err = flags.agent.FirstSettings(); err != nil {
+		return err
+	}
+	return e.WithLaptop(ctx, flags.destination, func(ctx context.Context, laptop via.Laptop) error {
+		invite := func() (string, error) {
+			var view invitationView
+			err := e.CallAgent(ctx, func(ctx context.Context, s *session.Session) (err error) {
+				view, err = inviteOne(ctx, s, order, name)
+				return err
+			})
+			return view.Invitation, err
+		}
+		wasMember := laptop.Membership.Node == name
+		if wasMember && order.Life != 0 {
+			e.Warn("{} is a member, and keeps the --life of its enrollment. To change it, remove the host first", name)
+		}
+		warnOfUncorrectedAddress(e, laptop, setup)
+		setup.PublicIP = laptop.PublicIP()
+		result, err := laptop.AddHost(ctx, setup, invite, func(f func(*pki.Authority) error) error {
+			return pkiflag.WithRoot(ctx, e, laptop.Home, flags.root, func(ask homedir.Passphrase) error {
+				return laptop.Home.UseRoot(ask, f)
+			})
+		})
+		if err != nil {
+			return err
+		}
+		if laptop.Membership.IsEnded || wasMember && result.HasJoined && staysEvicted(ctx, e, name) {
+			return laptop.NewEvictedError()
+		}
+		if err := reportHost(ctx, e, laptop, setup, result); err != nil {
+			return err
+		}
+		sshcmd.SuggestApply(ctx, e, name, flags.destination)
+		return nil
+	})
+}

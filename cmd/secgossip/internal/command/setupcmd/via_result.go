@@ -1,0 +1,154 @@
+package setupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/agentlist"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/startup"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/host/proxy"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// hostView is the JSON output of `init --via` and `invite --via`.
+type hostView struct {
+	Node         pki.Name `json:"node"`
+	IsKeeper     bool     `json:"keeper"`
+	Members      int      `json:"members"`
+	StartCommand string   `json:"start_command,omitempty"`
+}
+
+// reportHost checks a host that is set up, and prints the result.
+func reportHost(ctx context.Context, e *cli.Env, laptop via.Laptop, setup via.Setup, result via.Result) error {
+	e.RecordChange("node %s was set up", setup.Node)
+	if err := checkHost(ctx, e, laptop, setup, result); err != nil {
+		return err
+	}
+	view := hostView{setup.Node, laptop.Membership.IsKeeper, result.Members, result.StartCommand}
+	return e.PrintResult(view, func(w io.Writer) {
+		switch {
+		case result.StartCommand != "":
+			fmt.Fprintln(w, startup.DescribeManualStart(setup.Node, result))
+		case result.Members == 1:
+			fmt.Fprintf(w, "%s: joined, 1 member\n", setup.Node)
+		default:
+			fmt.Fprintf(w, "%s: joined, %d members\n", setup.Node, result.Members)
+		}
+	})
+}
+
+// staysEvicted reports whether the laptop's agent lists a running node as evicted. That node may have missed its own
+// eviction, and still count its members. A successor of that name replaces the entry within cluster.GossipWait.
+func staysEvicted(ctx context.Context, e *cli.Env, name pki.Name) bool {
+	s, err := e.Connect()
+	if err != nil {
+		return false // the host may become the laptop's first agent
+	}
+	defer s.Close()
+	isEvicted := func(m *secgossipv1.Member) bool {
+		return m.GetName() == string(name) && m.GetStatus() == string(secgossip.StatusEvicted)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*cluster.GossipWait)
+	defer cancel()
+	for deadline := time.Now().Add(cluster.GossipWait); slices.ContainsFunc(cluster.FetchMembers(ctx, s), isEvicted); {
+		if time.Now().After(deadline) {
+			return true
+		}
+		retry.Sleep(ctx, cluster.GossipWait/10)
+	}
+	return false
+}
+
+// warnOfUncorrectedAddress warns if an older host keeps the address of an earlier line. It is no error, because the
+// line may only repeat that address.
+func warnOfUncorrectedAddress(e *cli.Env, laptop via.Laptop, setup via.Setup) {
+	if laptop.IsOlder && laptop.Membership.Node == setup.Node && len(setup.Settings.Advertise) > 0 {
+		e.Warn("the older program on {} adds --advertise to its earlier addresses. To replace them, first run {}",
+			setup.Node, problem.Here("secgossip install PACKAGES --via {1}", laptop.Destination))
+	}
+}
+
+// checkHost adds a keeper to the laptop's agents. It returns an error if a running agent meets no member, or if the
+// laptop cannot call a running keeper.
+func checkHost(ctx context.Context, e *cli.Env, laptop via.Laptop, setup via.Setup, result via.Result) error {
+	isAgent := setup.IsKeeper && laptop.Home.HasClientAlone()
+	if isAgent {
+		if err := agentlist.StoreKeeper(e, laptop.Home, result.Agent); err != nil {
+			return err
+		}
+	}
+	for _, warning := range result.Warnings {
+		e.Warn("{}: {}", setup.Node, term.SafeText(warning))
+	}
+	switch {
+	case result.StartCommand != "":
+	case !result.HasJoined:
+		return problem.New(fmt.Errorf("%w: %s runs, but meets no member", session.ErrNotReached, setup.Node),
+			gossipPortHint+", and repeat the command")
+	case isAgent:
+		if err := agentlist.Check(ctx, e, laptop.Home, []homedir.Agent{result.Agent})[0]; err != nil {
+			return problem.New(fmt.Errorf("%w: %s runs, but this machine cannot call it at %s: %s",
+				session.ErrUnreachable, setup.Node, result.Agent.Addr, session.DescribeAgentError(err)),
+				"{}", hintForFailedCall(err, result.Agent, laptop.HasBastion))
+		}
+	}
+	return nil
+}
+
+// hintForFailedCall returns the step after the laptop's first call of a keeper has failed with err.
+func hintForFailedCall(err error, keeper homedir.Agent, hasBastion bool) problem.Fix {
+	const otherAddress = "If the address is wrong, correct --advertise. " +
+		"If a router forwards another port, give init --rpc-addr HOST:PORT"
+	switch {
+	case session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired), rpc.IsRefusedHandshake(err),
+		connect.CodeOf(err) == connect.CodeUnauthenticated:
+		return problem.Do("the port is open, but a certificate is refused. "+
+			"Compare the clocks of this machine and {}, and repeat the command", keeper.Node)
+	case errors.Is(err, pki.ErrRootReplaced):
+		return problem.Do("this keeper has missed the new root key. Upgrade it with {}, and repeat the command",
+			problem.Here("secgossip install PACKAGES --via HOST"))
+	case session.IsAnyOf(err, proxy.ErrSetting, proxy.ErrNoTunnel):
+		return problem.Do("check SECGOSSIP_PROXY, and that the proxy reaches {}. Then repeat the command", keeper.Addr)
+	case session.IsAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch, client.ErrOtherNode):
+		return problem.Do("another host or program answers there. " + otherAddress)
+	case hasBastion && !proxy.IsSet():
+		return problem.Do("ssh reaches {} through a bastion, and calls do not. Run {}, "+
+			"set SECGOSSIP_PROXY=socks5://127.0.0.1:1080, and repeat the command",
+			keeper.Node, problem.Here("ssh -f -N -D 1080 BASTION"))
+	}
+	_, port, _ := net.SplitHostPort(keeper.Addr)
+	return problem.Do("open port {}, TCP, in the firewall of {}, and repeat the command. "+otherAddress,
+		port, keeper.Node)
+}
+
+const gossipPortHint = "open the gossip port between the hosts, by default 7946, TCP and UDP"
+
+// warnIfAlone warns if the agent that --start has started meets no member.
+func warnIfAlone(ctx context.Context, e *cli.Env, home homedir.Home, agent startup.AgentSetup) {
+	if !agent.IsService {
+		return
+	}
+	if members, _ := via.AwaitJoin(ctx, home); members < 2 {
+		e.Warn("the agent runs, but meets no member: "+gossipPortHint+". {} finds other causes",
+			problem.Here("secgossip doctor"))
+	}
+}

@@ -1,0 +1,194 @@
+package sshcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/hostcmd"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+func NewApplyCmd(e *cli.Env) *cobra.Command {
+	var order site.Order
+	choice := &hostChoice{viaCommand: problem.Here("secgossip apply FOLDER --via HOST")}
+	cmd := &cobra.Command{
+		Use:   "apply {HOSTS | FOLDER --via HOST}",
+		Short: "Copy handlers and settings to hosts, by ssh",
+		Example: "  secgossip apply site/hosts\n" +
+			"  secgossip apply site/hosts --check\n" +
+			"  secgossip apply site/all --via root@203.0.113.7,deploy@192.0.2.33",
+		Args: checkOneArgWithHosts,
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return nil, cobra.ShellCompDirectiveDefault
+		},
+		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
+			if err := choice.readHosts(args[0]); err != nil {
+				return err
+			}
+			if _, err := home.Cluster(); err != nil {
+				return err
+			}
+			contents, notes, err := choice.readFolders(args[0])
+			if err != nil {
+				return problem.New(folderError{err}, "no host was changed; correct that, and repeat the command")
+			}
+			hostcmd.ShowNotes(e, notes)
+			if order.IsCheck {
+				order.IsDryRun = true
+				order.Prune = true
+			}
+			return applyToHosts(cmd.Context(), e, choice, contents, order)
+		}),
+	}
+	addHostFlags(e, cmd, choice, "copy to")
+	f := cmd.Flags()
+	f.BoolVar(&order.IsCheck, "check", false, "change nothing, and exit with 1 if a host is not up to date")
+	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
+	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and the folders lack")
+	return cmd
+}
+
+// readFolders reads the folders in the file of hosts. With --via, it gives viaFolder to each host instead.
+func (c *hostChoice) readFolders(viaFolder string) (_ site.Contents, notes []string, _ error) {
+	if !c.hasVia() {
+		return c.file.ReadFolders()
+	}
+	if info, err := os.Stat(viaFolder); err == nil && !info.IsDir() {
+		return nil, nil, fmt.Errorf("%q is no folder; with a file of hosts, use --node NAME and not --via", viaFolder)
+	}
+	for i := range c.hosts {
+		c.hosts[i].Folders = []string{viaFolder}
+	}
+	files, notes, err := site.ReadFolder(viaFolder)
+	return site.Contents{viaFolder: files}, notes, err
+}
+
+// folderError is a mistake in the files of `apply`.
+type folderError struct{ error }
+
+func (folderError) CommandExitCode() int { return session.ExitUsage }
+
+// applyView is the JSON output of `apply`.
+type applyView struct {
+	IsDryRun bool          `json:"dry_run"`
+	Hosts    []appliedView `json:"hosts"`
+	Missing  []string      `json:"missing"` // the hosts that were skipped, have failed or were not tried
+}
+
+// appliedView is the result of `apply` on one host.
+type appliedView struct {
+	Host        string   `json:"host"`
+	Node        string   `json:"node"`
+	New         []string `json:"new"`
+	Changed     []string `json:"changed"`
+	Removed     []string `json:"removed"`
+	OnlyOnHost  []string `json:"only_on_host"`
+	LostSigners []string `json:"lost_signers"`
+	Restart     []string `json:"restart"`
+	Copies      string   `json:"copies,omitempty"`
+	HasAgent    bool     `json:"agent_running"`
+}
+
+// applyToHosts sends the order to one host after the other, each time with the files of that host.
+func applyToHosts(ctx context.Context, e *cli.Env, choice *hostChoice, contents site.Contents, order site.Order) error {
+	view := applyView{IsDryRun: order.IsDryRun, Hosts: []appliedView{}}
+	var outdated []string
+	var err error
+	view.Missing, err = visitHosts(ctx, e, choice, func(host site.Host, login via.Login) error {
+		return e.WithLogin(ctx, login, func(_ context.Context, laptop via.Laptop) error {
+			order.Files = contents.ListFiles(host)
+			got, err := laptop.ApplyFiles(host.Node, order)
+			if err != nil {
+				return err
+			}
+			if got.Mistakes != "" {
+				return problem.New(folderError{fmt.Errorf("on %s: %.8000s", host.Label(), got.Mistakes)},
+					"nothing was changed on {}; correct the folder or the host, and repeat the command", host.Label())
+			}
+			if order.IsCheck && !got.IsUpToDate() {
+				outdated = append(outdated, host.Label())
+			}
+			view.Hosts = append(view.Hosts, reportApplied(e, host.Label(), string(laptop.Membership.Node), got, order))
+			return nil
+		})
+	})
+	hasStopped := err != nil && !errors.Is(err, session.ErrNotReached)
+	if len(outdated) > 0 && !hasStopped {
+		err = newOutdatedError(choice, outdated)
+	}
+	return errors.Join(err, e.PrintJSON(view))
+}
+
+func newOutdatedError(choice *hostChoice, hosts []string) error {
+	err := fmt.Errorf("not up to date: %s", strings.Join(hosts, ", "))
+	if choice.hasVia() { // --prune would remove the files of other folders
+		return problem.New(err, "repeat the command without --check. To compare several folders, use a file of hosts")
+	}
+	return problem.New(err, "repeat the command with --prune instead of --check. "+
+		"If a file is only on the host, add it to a folder, or remove it there")
+}
+
+// reportApplied prints the text output for one host, and returns the JSON output. Each line begins with the host that
+// the user has named, so that a host cannot imitate the line of another host.
+func reportApplied(e *cli.Env, host, node string, r site.Report, order site.Order) appliedView {
+	listAs := func(label string, names []string) []string {
+		for _, name := range names {
+			e.PrintText("%s: %s: %.300s", host, label, term.SafeText(name))
+		}
+		return append([]string{}, names...)
+	}
+	removal := "removed"
+	if order.IsDryRun {
+		removal = "to be removed"
+	}
+	view := appliedView{
+		Host: host, Node: node, Copies: r.Copies, HasAgent: r.HasAgent,
+		New: listAs("new", r.New), Changed: listAs("changed", r.Changed), Removed: listAs(removal, r.Removed),
+		OnlyOnHost:  listAs("only on the host", r.OnlyOnHost),
+		LostSigners: listAs("loses its signers", r.LostSigners), Restart: listAs("needs a restart", r.Restart),
+	}
+	if r.Copies != "" {
+		listAs("copies of replaced files", []string{r.Copies})
+	}
+	for _, note := range r.Notes {
+		e.Warn("note: {}: {}", host, fmt.Sprintf("%.2000s", term.SafeText(note)))
+	}
+	e.PrintText("%s: %s", host, describeApplied(r, order))
+	return view
+}
+
+// describeApplied returns the last line for a host.
+func describeApplied(r site.Report, order site.Order) string {
+	result := "applied"
+	switch {
+	case order.IsCheck && r.IsUpToDate():
+		result = "up to date"
+	case order.IsCheck:
+		result = "not up to date"
+	case order.IsDryRun:
+		result = "checked; --dry-run has changed nothing"
+	case len(r.New)+len(r.Changed)+len(r.Removed) == 0:
+		result = "unchanged"
+	}
+	if !r.HasAgent {
+		result += "; its agent does not run"
+	}
+	if r.IsAgentSilent {
+		result += "; its agent does not answer"
+	}
+	return result
+}

@@ -1,0 +1,79 @@
+package sshcmd
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// hostChoice holds the hosts of `apply` or `install`, from --via or from a file of hosts.
+type hostChoice struct {
+	viaLists, nodes []string // flags
+
+	file  site.HostsFile
+	hosts []site.Host // to visit, in this order
+
+	// viaCommand is the form of the command that needs no agent. It has a placeholder, because a login of the file may
+	// belong to an evicted host.
+	viaCommand problem.Fix
+}
+
+// addHostFlags adds --via and --node. verb begins their descriptions.
+func addHostFlags(e *cli.Env, cmd *cobra.Command, c *hostChoice, verb string) {
+	cmd.Flags().StringArrayVar(&c.viaLists, "via", nil, verb+" each `HOST[,HOST...]` in turn, by ssh; repeatable")
+	cmd.Flags().StringSliceVar(&c.nodes, "node", nil, verb+" only the host `NAME` of the file HOSTS; repeatable")
+	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
+	e.CompleteNodeFlag(cmd, "node")
+}
+
+func (c *hostChoice) hasVia() bool { return len(c.viaLists) > 0 }
+
+// readHosts takes the hosts from --via. Without that flag, it reads the file of hosts at path.
+func (c *hostChoice) readHosts(path string) error {
+	if !c.hasVia() {
+		return c.readFile(path)
+	}
+	if len(c.nodes) > 0 {
+		return fmt.Errorf("%w: --node selects a line in a file of hosts, and does not go with --via", session.ErrUsage)
+	}
+	logins, err := parseHosts(strings.Join(c.viaLists, ","))
+	c.hosts = lists.Convert(logins, func(login string) site.Host { return site.Host{Login: login} })
+	return err
+}
+
+func (c *hostChoice) readFile(path string) (err error) {
+	if info, err := os.Stat(path); path == "" || err == nil && info.IsDir() {
+		return problem.New(fmt.Errorf("%w: the command names neither a file of hosts nor --via", session.ErrUsage),
+			"name a file such as site/hosts, or each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
+	}
+	c.file, err = site.ReadHosts(path, via.CheckDestination)
+	if err != nil {
+		return problem.New(folderError{err}, "no host was changed; correct the file of hosts, and repeat the command")
+	}
+	for _, node := range c.nodes {
+		if !c.file.HasLogin(node) {
+			return problem.New(folderError{fmt.Errorf("%s has no line with a login for %.80q", path, node)},
+				"no host was changed; correct --node, or add that line")
+		}
+	}
+	for _, h := range c.file.Hosts {
+		if len(c.nodes) == 0 || slices.Contains(c.nodes, string(h.Node)) {
+			c.hosts = append(c.hosts, h)
+		}
+	}
+	if len(c.hosts) == 0 {
+		return problem.New(folderError{fmt.Errorf("%s has no line with a login", path)},
+			"add a line for each host, as in: web-1 root@203.0.113.7 all")
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package sshcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// roster is an agent's view of the cluster. It decides which lines in a file of hosts get a login.
+type roster struct {
+	members      []cluster.Member
+	evictedNames []string // a member may have such a name again
+}
+
+// fetchRoster asks any agent of the client, because the first agent may be on the dead host.
+func fetchRoster(ctx context.Context, e *cli.Env) (r roster, err error) {
+	err = e.CallWith(ctx, e.ConnectToAnyAgent, func(ctx context.Context, s *session.Session) error {
+		listed, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+		if err != nil {
+			return err
+		}
+		revoked, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
+		if err != nil {
+			return err
+		}
+		r.members = cluster.MembersOf(listed.GetMembers())
+		r.evictedNames = revoked.GetTrustList().GetEndedNodes()
+		for _, revocation := range revoked.GetRevocations() {
+			if !revocation.GetClient() {
+				r.evictedNames = append(r.evictedNames, revocation.GetName())
+			}
+		}
+		return nil
+	})
+	return r, err
+}
+
+// findMember returns the member with this name, or an error if the name is unknown or evicted.
+func (r roster) findMember(name pki.Name) (cluster.Member, error) {
+	i := slices.IndexFunc(r.members, func(m cluster.Member) bool { return m.Name == string(name) })
+	switch {
+	case i >= 0 && r.members[i].Status != string(secgossip.StatusEvicted):
+		return r.members[i], nil
+	case i >= 0 || slices.Contains(r.evictedNames, string(name)):
+		return cluster.Member{}, problem.New(errors.New("it is evicted"), "remove its line")
+	}
+	return cluster.Member{}, problem.New(errors.New("no member has this name"),
+		"correct or remove its line, or add the host with {}", problem.Here("secgossip invite {1} --via HOST", name))
+}
+
+// chooseLogin returns the login for a line. It returns an error if that login may lead to a host that is no member.
+func (r roster) chooseLogin(h site.Host, timeout time.Duration) (via.Login, error) {
+	m, err := r.findMember(h.Node)
+	if err != nil {
+		return via.Login{}, err
+	}
+	lacksKey := h.Key == "" && slices.Contains(r.evictedNames, m.Name)
+	if lacksKey || !strings.HasPrefix(m.PrincipalKey, h.Key) {
+		return via.Login{}, problem.New(errors.New("its line may be for a former host of this name"),
+			"check that the login leads to the present host, at {}, and then begin the line with {}",
+			term.SafeText(m.Addr), formatNameWithKey(m))
+	}
+	login := via.Login{Destination: h.Login}
+	if m.Status != string(secgossip.StatusAlive) {
+		// A host whose agent is down may need a repair. But without a limit, ssh waits two minutes for a dead host.
+		login.ConnectTimeout = timeout
+	}
+	return login, nil
+}
+
+// formatName returns the first word of the line for a member.
+func (r roster) formatName(name pki.Name) string {
+	m, err := r.findMember(name)
+	if err != nil || !slices.Contains(r.evictedNames, m.Name) {
+		return string(name)
+	}
+	return formatNameWithKey(m)
+}
+
+func formatNameWithKey(m cluster.Member) string {
+	return term.SafeText(fmt.Sprintf("%s=%.16s", m.Name, m.PrincipalKey))
+}
+
+// SuggestApply names the step after `invite --via`. It uses standard error, so that the result stays the last output.
+func SuggestApply(ctx context.Context, e *cli.Env, name pki.Name, destination string) {
+	if e.JSON {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*cluster.GossipWait)
+	defer cancel()
+	known, _ := fetchRoster(ctx, e) // if the line then lacks a key that it needs, apply prints that key
+	e.Warn(`next, add the line "{} {} all" to your file of hosts, and run {}`,
+		known.formatName(name), destination, problem.Here("secgossip apply site/hosts"))
+}

@@ -1,0 +1,123 @@
+package sshcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/install"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// visitFunc logs in to one host, and does the work of a command there.
+type visitFunc func(site.Host, via.Login) error
+
+// visitHosts calls visit for the hosts of a choice, in their order. It returns the labels of the hosts that are not
+// done. That list is never nil, so that JSON shows [].
+func visitHosts(ctx context.Context, e *cli.Env, c *hostChoice, visit visitFunc) (missing []string, _ error) {
+	if c.hasVia() {
+		return visitUntilFailure(e, c.hosts, visit)
+	}
+	known, err := fetchRoster(ctx, e)
+	if err != nil {
+		withoutAgent := problem.Do("no host got a login, because a file of hosts needs an agent's list of members. "+
+			"For a host that you trust, {} needs no agent", c.viaCommand)
+		return listLabels(c.hosts), problem.New(err, "{}", problem.Join("\n", session.HintOf(err), withoutAgent))
+	}
+	return visitMembers(e, c, known, visit)
+}
+
+func visitUntilFailure(e *cli.Env, hosts []site.Host, visit visitFunc) (missing []string, _ error) {
+	for i, host := range hosts {
+		if err := visit(host, via.Login{Destination: host.Login}); err != nil {
+			warnOfUntriedHosts(e, hosts[i+1:])
+			return listLabels(hosts[i:]), err
+		}
+	}
+	return []string{}, nil
+}
+
+// visitMembers visits the lines of a file of hosts. It skips a host that is no member, that ssh cannot reach, or whose
+// policy refuses a package. Any other failure stops the visits.
+func visitMembers(e *cli.Env, c *hostChoice, known roster, visit visitFunc) (missing []string, _ error) {
+	missing = []string{}
+	if len(c.nodes) == 0 {
+		missing = append(missing, reportMembersWithoutLine(e, c.file, known)...)
+	}
+	isAnyDone := false
+	for i, host := range c.hosts {
+		login, err := known.chooseLogin(host, e.Timeout)
+		if err != nil {
+			warnOfSkip(e, host.Label(), err)
+			missing = append(missing, host.Label())
+			continue
+		}
+		switch err := visit(host, login); {
+		case err == nil:
+			isAnyDone = true
+		case session.IsAnyOf(err, via.ErrNoLogin, install.ErrPolicy):
+			warnOfSkip(e, host.Label(), err)
+			missing = append(missing, host.Label())
+		default:
+			warnOfUntriedHosts(e, c.hosts[i+1:])
+			return append(missing, listLabels(c.hosts[i:])...), newStopError(host, err)
+		}
+	}
+	if !isAnyDone {
+		return missing, problem.New(errors.New("all hosts were skipped"),
+			"fix the causes above, and repeat the command")
+	}
+	return missing, session.SilentNodesError(lists.Convert(missing, term.SafeText),
+		"the other hosts are done. Fix the causes above, and repeat the command")
+}
+
+// newStopError returns the error for the failure of a line. Its exit code is never ExitSilent, because that code
+// promises that all other hosts are done.
+func newStopError(host site.Host, err error) error {
+	if session.ExitCode(err) == session.ExitSilent {
+		err = problem.New(errors.New(err.Error()), "{}", session.HintOf(err))
+	}
+	return fmt.Errorf("%s: %w", host.Place, err)
+}
+
+// reportMembersWithoutLine names the expected members that have no login. It returns their names, except for the
+// members that the file leaves alone.
+func reportMembersWithoutLine(e *cli.Env, file site.HostsFile, known roster) (skipped []string) {
+	var leftAlone []string
+	for _, m := range known.members {
+		switch {
+		case !m.IsExpected() || file.HasLogin(m.Name):
+		case file.IsLeftAlone(m.Name):
+			leftAlone = append(leftAlone, m.Name)
+		default:
+			warnOfSkip(e, m.Name, problem.New(errors.New("this member has no line"),
+				`add "{} LOGIN FOLDER", or "{} -" to leave it alone`, known.formatName(pki.Name(m.Name)), m.Name))
+			skipped = append(skipped, m.Name)
+		}
+	}
+	if len(leftAlone) > 0 {
+		e.Warn("left alone: {}", term.SafeText(strings.Join(leftAlone, ", ")))
+	}
+	return skipped
+}
+
+func warnOfSkip(e *cli.Env, name string, cause error) {
+	e.Warn("{}: skipped: {}; {}",
+		term.SafeText(name), term.SafeText(cause.Error()), session.HintOf(cause).Map(term.SafeText))
+}
+
+func warnOfUntriedHosts(e *cli.Env, hosts []site.Host) {
+	if len(hosts) > 0 {
+		e.Warn("not tried: {}", term.SafeText(strings.Join(listLabels(hosts), ", ")))
+	}
+}
+
+func listLabels(hosts []site.Host) []string { return lists.Convert(hosts, site.Host.Label) }

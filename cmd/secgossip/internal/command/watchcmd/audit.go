@@ -1,0 +1,231 @@
+package watchcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+func NewAuditCmd(e *cli.Env) *cobra.Command {
+	return cli.NewGroupCmd("audit", "Show or verify audit logs", "  secgossip audit show --since 24h",
+		newAuditShowCmd(e), newAuditVerifyCmd(e))
+}
+
+func newAuditShowCmd(e *cli.Env) *cobra.Command {
+	var since time.Duration
+	var filter audit.Filter
+	var isForAllAgents bool
+	cmd := &cobra.Command{
+		Use:     "show",
+		Short:   "List the changes and refusals in the audit log",
+		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
+		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
+			if _, err := path.Match(filter.Name, ""); err != nil {
+				return fmt.Errorf("%w: --name %q: %w", session.ErrUsage, filter.Name, err)
+			}
+			if since > 0 {
+				filter.Since = time.Now().Add(-since)
+			}
+			if !isForAllAgents && !home.HasClientAlone() {
+				return showAuditOfHost(cmd.Context(), e, filter)
+			}
+			return session.Use(e.ConnectToAnyAgent, func(s *session.Session) error {
+				return showAuditOfAgents(cmd.Context(), e, s, filter)
+			})
+		}),
+	}
+	flags := cmd.Flags()
+	flags.DurationVar(&since, "since", 0, "show only records from the last `DURATION`, such as 24h (default all)")
+	flags.StringVar(&filter.By, "by", "", "show only actions of this `CLIENT`, node or token ID")
+	flags.StringVar(&filter.Name, "name", "", "show only records about the event or node `NAME`; * matches any text")
+	flags.BoolVar(&filter.IsRefused, "refused", false, "show only refusals and problems")
+	flags.BoolVar(&isForAllAgents, "all-agents", false, "merge the logs of all agents of this client")
+	return cmd
+}
+
+// showAuditOfHost prints the records in the files of this host.
+func showAuditOfHost(ctx context.Context, e *cli.Env, filter audit.Filter) error {
+	if socket := e.HostSocket(); client.CheckSocket(socket) == nil {
+		agent := client.OpenSocket(socket)
+		// An older agent writes its records within a second, and `status` reports a failed write.
+		_, _ = rpc.CallWithTimeout(ctx, e.Timeout, agent.SyncAuditLog, new(secgossipv1.SyncAuditLogRequest))
+		agent.Close()
+	}
+	isNamed, firstTokens := false, make(map[string]string)
+	_, _, err := readAudit(e, func(r audit.Record, _ audit.Hash) error {
+		isNamed = isNamed || audit.Filter{By: filter.By}.Matches(r)
+		firstTokens[r.Actor] = cmp.Or(firstTokens[r.Actor], r.Token)
+		if !filter.Matches(r) {
+			return nil
+		}
+		return e.PrintRecord(r, func() string { return auditLine(r, r.Token != "" && r.Token != firstTokens[r.Actor]) })
+	})
+	if err == nil && !isNamed {
+		e.Warn(fmt.Sprintf("no record names a client or node %.64q", filter.By))
+	}
+	return err
+}
+
+// auditLine formats a record as one line. If another is true, the line includes the token. The caller sets
+// another if the client name first appeared with a different token, because it may be a different client.
+func auditLine(r audit.Record, another bool) string {
+	parts := []string{r.Time.Format(time.RFC3339), term.SafeText(r.Action)}
+	if r.Name != "" {
+		parts = append(parts, term.SafeText(r.Name))
+	}
+	if r.Actor != "" {
+		parts = append(parts, "by "+term.SafeText(r.Actor))
+	}
+	if another {
+		parts = append(parts, "with token "+term.SafeText(r.Token))
+	}
+	if r.Detail != "" {
+		parts = append(parts, "("+term.SafeText(r.Detail)+")")
+	}
+	if r.Witness != nil {
+		parts = append(parts, fmt.Sprintf("(its record %d, %v)", r.Witness.Number, r.Witness.Hash))
+	}
+	if r.Result != "" {
+		parts = append(parts, "REFUSED: "+term.SafeText(r.Result))
+	}
+	return strings.Join(parts, " ")
+}
+
+// readAudit verifies the audit log of this host and passes every record to the callback. It returns the node name
+// and the head of the log, which is the number and hash of the latest record.
+func readAudit(e *cli.Env, each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
+	home, dir, err := e.HomeWithStateDir()
+	if err != nil {
+		return "", head, err
+	}
+	by, err := home.Signer(dir)
+	if err != nil {
+		return "", head, err
+	}
+	head, err = audit.Read(dir.State(), by.Key, by.Cluster, each)
+	if chainErr, ok := errors.AsType[*audit.ChainError](err); ok {
+		err = brokenAuditError(chainErr)
+	} else if errors.Is(err, fs.ErrPermission) {
+		err = problem.New(err, "run this as root, or as the agent's user")
+	} else if err == nil && head.Number == 0 {
+		err = problem.New(fmt.Errorf("%s has no audit log", dir.State()),
+			"start the agent of this host, which writes the audit log")
+	}
+	return by.Name, head, err
+}
+
+func brokenAuditError(chainErr *audit.ChainError) error {
+	return problem.New(fmt.Errorf("the audit log is not as it was written: %w", chainErr),
+		"inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a "+
+			"disk failure, or a change by root")
+}
+
+// auditView is the JSON output of `audit verify`.
+type auditView struct {
+	Records      uint64     `json:"records"` // number of records still on disk
+	FirstNumber  uint64     `json:"first"`
+	Head         audit.Head `json:"head"`
+	Witnesses    []string   `json:"witnesses"` // members that have stored a head of this log
+	MissingNodes []string   `json:"missing"`   // members that did not answer
+}
+
+func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "verify",
+		Short:   "Check that no record was changed, moved or removed",
+		Example: "  secgossip audit verify",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			view := auditView{Witnesses: []string{}}
+			hashes := make(map[uint64]audit.Hash)
+			node, head, err := readAudit(e, func(r audit.Record, hash audit.Hash) error {
+				if view.Records++; view.FirstNumber == 0 {
+					view.FirstNumber = r.Number
+				}
+				hashes[r.Number] = hash
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			view.Head = head
+			witnessed, missing, asking := askWitnesses(cmd.Context(), e, node)
+			view.MissingNodes = append([]string{}, missing...)
+			for name, heads := range witnessed {
+				if len(heads) > 0 {
+					view.Witnesses = append(view.Witnesses, name)
+				}
+			}
+			slices.Sort(view.Witnesses)
+			if chainErr := audit.CompareWithWitnesses(hashes, head.Number, witnessed); chainErr != nil {
+				return brokenAuditError(chainErr)
+			}
+			if err := e.PrintResult(view, func(w io.Writer) {
+				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)
+				if len(view.Witnesses) > 0 {
+					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n",
+						term.SafeText(strings.Join(view.Witnesses, ", ")))
+				} else if asking == nil && len(missing) == 0 {
+					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
+				}
+			}); err != nil {
+				return err
+			}
+			if asking != nil {
+				e.Warn("cannot ask the other members: " + term.SafeText(rpc.ErrorText(asking)))
+			}
+			return session.SilentNodesError(missing,
+				"they may have seen other records: run {} again when {} shows them alive",
+				problem.Here("secgossip audit verify"), problem.Here("secgossip members"))
+		},
+	}
+}
+
+// askWitnesses returns the heads (record numbers with their hashes) of a node's audit log that other members have
+// stored. It also returns the members that did not answer.
+func askWitnesses(
+	ctx context.Context, e *cli.Env, node string,
+) (witnessed map[string][]audit.Head, missing []string, err error) {
+	s, err := e.Connect()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer s.Close()
+	if err := cluster.CheckMemberVersions(ctx, s, outcome.MinVersion); err != nil {
+		return nil, nil, s.ExplainCallError(err)
+	}
+	witnessed = make(map[string][]audit.Head)
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
+		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.Timeout, session.BuiltinTimeout),
+	}, client.QueryCallbacks{
+		Replied: func(r client.Reply) {
+			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
+				witnessed[r.Node] = heads
+			}
+		},
+	})
+	return witnessed, slices.DeleteFunc(missing, func(name string) bool {
+		return name == node
+	}), s.ExplainCallError(err)
+}

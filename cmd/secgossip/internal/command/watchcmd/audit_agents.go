@@ -1,0 +1,121 @@
+package watchcmd
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// agentRecord is one record in the output of `audit show --all-agents`.
+type agentRecord struct {
+	Node string `json:"node"`
+	audit.Record
+}
+
+// auditAnswer is the answer of one agent to `audit show --all-agents`.
+type auditAnswer struct {
+	*secgossipv1.ListAuditRecordsResponse
+	err error
+}
+
+// showAuditOfAgents prints the records of all agents of the client, in the order of their times.
+func showAuditOfAgents(ctx context.Context, e *cli.Env, s *session.Session, filter audit.Filter) error {
+	// The first call fetches the evictions, so that the client refuses an evicted agent afterwards.
+	members, err := rpc.CallWithTimeout(ctx, e.Timeout, s.ListMembers, new(secgossipv1.ListMembersRequest))
+	if err != nil {
+		return s.ExplainCallError(err)
+	}
+	agents := strings.Split(s.Agents, ",")
+	answers := make([]auditAnswer, len(agents))
+	var calls sync.WaitGroup
+	for i, agent := range agents {
+		calls.Go(func() { answers[i].ListAuditRecordsResponse, answers[i].err = fetchAudit(ctx, e, agent, filter) })
+	}
+	calls.Wait()
+	var records []agentRecord
+	var read, failed []string
+	for i, answer := range answers {
+		switch code := connect.CodeOf(answer.err); {
+		case code == connect.CodePermissionDenied && !s.IsGranted():
+			return answer.err
+		case answer.err != nil:
+			failed = append(failed, term.SafeText(agents[i]))
+			e.Warn("cannot read the log of {}: {}", term.SafeText(agents[i]), session.DescribeNewCallError(answer.err))
+		case !slices.Contains(read, answer.GetNode()):
+			read, records = append(read, answer.GetNode()), append(records, answer.listRecords()...)
+			warnOfPartialAudit(e, answer)
+		}
+	}
+	slices.SortStableFunc(records, func(a, b agentRecord) int { return a.Time.Compare(b.Time) })
+	firstTokens := make(map[string]string)
+	for _, r := range records {
+		firstTokens[r.Actor] = cmp.Or(firstTokens[r.Actor], r.Token)
+		line := term.SafeText(r.Node) + ": " + auditLine(r.Record, r.Token != "" && r.Token != firstTokens[r.Actor])
+		if err := e.PrintRecord(r, func() string { return line }); err != nil {
+			return err
+		}
+	}
+	unread := slices.DeleteFunc(cluster.NamesOf(members.GetMembers()),
+		func(name string) bool { return slices.Contains(read, name) })
+	if len(unread) > 0 {
+		e.Warn("these logs were not read: {}. They may have further calls. Run {} there",
+			term.SafeText(strings.Join(unread, ", ")), problem.OnOther("secgossip audit show"))
+	}
+	return session.SilentNodesError(failed, "run this again when these agents are reachable and upgraded")
+}
+
+// fetchAudit asks one agent for its records.
+func fetchAudit(
+	ctx context.Context, e *cli.Env, agent string, filter audit.Filter,
+) (*secgossipv1.ListAuditRecordsResponse, error) {
+	home, err := e.Home()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Open(string(home), agent)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return rpc.CallWithTimeout(ctx, e.Timeout, c.ListAuditRecords, &secgossipv1.ListAuditRecordsRequest{
+		Since: timestamppb.New(filter.Since), By: filter.By, Name: filter.Name, Refused: filter.IsRefused,
+	})
+}
+
+func (a auditAnswer) listRecords() (records []agentRecord) {
+	for _, r := range a.GetRecords() {
+		records = append(records, agentRecord{a.GetNode(), audit.Record{
+			Number: r.GetNumber(), Time: r.GetTime().AsTime(), Action: r.GetWhat(),
+			Actor: r.GetBy(), Token: r.GetToken(),
+			Name: r.GetName(), Result: r.GetResult(), Detail: r.GetDetail(), Count: int(r.GetCount()),
+		}})
+	}
+	return records
+}
+
+func warnOfPartialAudit(e *cli.Env, answer auditAnswer) {
+	node := term.SafeText(answer.GetNode())
+	if answer.GetCut() {
+		e.Warn("the answer of {} is cut after its latest {} records. Add a filter, or run {} there",
+			node, len(answer.GetRecords()), problem.OnOther("secgossip audit show"))
+	}
+	if damage := answer.GetDamage(); damage != "" {
+		e.Warn("the log of {} is not as it was written: {}. Run {} there",
+			node, term.SafeText(damage), problem.OnOther("secgossip audit verify"))
+	}
+}

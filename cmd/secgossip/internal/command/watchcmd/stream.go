@@ -1,0 +1,134 @@
+package watchcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+)
+
+func NewStreamCmd(e *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "stream [FILTER...]",
+		Short:   "Show events as they happen",
+		Example: "  secgossip stream user:deploy member-failed,member-leave",
+		Args:    cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var filters []string
+			for _, arg := range args {
+				filters = append(filters, strings.Split(arg, ",")...)
+			}
+			for _, filter := range filters {
+				if filter == "user:" || filter == "query:" {
+					return fmt.Errorf("%w: %q has no name after the colon; write %s for all names",
+						session.ErrUsage, filter, strings.TrimSuffix(filter, ":"))
+				}
+			}
+			open := func(ctx context.Context, s *session.Session) (session.Receiver[*secgossipv1.StreamEventsResponse],
+				error) {
+				return s.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: filters})
+			}
+			return followStream(cmd.Context(), e, open, printEventRecords)
+		},
+	}
+}
+
+// followStream opens a stream and calls show for each response. It returns nil when a signal arrives or
+// stdout is closed.
+func followStream[T any](
+	ctx context.Context, e *cli.Env, open func(context.Context, *session.Session) (session.Receiver[T], error),
+	show func(*cli.Env, T) error,
+) error {
+	return session.Use(e.Connect, func(s *session.Session) error {
+		ctx, stop := e.UntilInterrupted(ctx)
+		defer stop()
+		reopen := func() (session.Receiver[T], error) { return open(ctx, s) }
+		stream, err := reopen()
+		err = session.ReadAll(s, &renewingStream[T]{Receiver: stream, reopen: reopen, warn: e.Warn}, err,
+			func(batch T) error {
+				if ctx.Err() != nil {
+					return ctx.Err() // stdout may be closed
+				}
+				return show(e, batch)
+			})
+		if ctx.Err() != nil {
+			return nil
+		}
+		return err
+	})
+}
+
+// renewingStream is a stream that outlasts its token. The agent ends a stream when the token that opened it expires,
+// but the client has usually renewed that token by then.
+type renewingStream[T any] struct {
+	session.Receiver[T]
+	reopen      func() (session.Receiver[T], error)
+	warn        func(text string, args ...any)
+	hasReceived bool
+}
+
+// Receive returns the next response. If the agent refuses the client after a response, Receive opens the stream again.
+// If that fails too, it returns the first refusal.
+func (r *renewingStream[T]) Receive() (T, error) {
+	batch, refusal := r.Receiver.Receive()
+	if !r.hasReceived || connect.CodeOf(refusal) != connect.CodeUnauthenticated {
+		r.hasReceived = true
+		return batch, refusal
+	}
+	next, err := r.reopen()
+	if err == nil {
+		batch, err = next.Receive()
+	}
+	if err != nil {
+		return batch, refusal
+	}
+	r.Receiver = next
+	r.warn("reconnected with the renewed token; records from this moment may be missing or repeated")
+	return batch, nil
+}
+
+func printEventRecords(e *cli.Env, batch *secgossipv1.StreamEventsResponse) error {
+	if n := batch.GetDropped(); n > 0 {
+		fmt.Fprintf(e.Stderr, "secgossip: %d records were lost because they were not read in time\n", n)
+	}
+	for _, record := range batch.GetRecords() {
+		view := cluster.EventOf(record)
+		if err := e.PrintRecord(view, func() string { return formatRecord(view) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// formatRecord formats a stream record as one line of text.
+func formatRecord(v cluster.Event) string {
+	return v.SeenAt.UTC().Format(time.RFC3339) + " " + recordText(v)
+}
+
+func recordText(v cluster.Event) string {
+	switch v.Type {
+	case "user":
+		return fmt.Sprintf("user %s by %s: %s", term.SafeText(v.Name), term.SafeText(v.Principal),
+			term.PayloadText(v.Payload))
+	case "query":
+		return fmt.Sprintf("query %s %s by %s: %s",
+			term.SafeText(v.EventID), term.SafeText(v.Name), term.SafeText(v.Principal), term.PayloadText(v.Payload))
+	case "epoch":
+		return fmt.Sprintf("epoch %s %d by %s: %s", term.SafeText(v.Action), v.Epoch, term.SafeText(v.Keeper),
+			term.SafeText(v.Reason))
+	}
+	text := term.SafeText(v.Type)
+	for _, m := range v.Members {
+		text += " " + term.SafeText(m.Name)
+	}
+	return text
+}

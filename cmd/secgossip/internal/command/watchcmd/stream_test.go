@@ -1,0 +1,55 @@
+package watchcmd
+
+import (
+	"io"
+	"slices"
+	"testing"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+)
+
+// fakeStream returns its lines, and then its error.
+type fakeStream struct {
+	lines []string
+	err   error
+}
+
+func (f *fakeStream) Receive() (string, error) {
+	if len(f.lines) == 0 {
+		return "", f.err
+	}
+	line := f.lines[0]
+	f.lines = f.lines[1:]
+	return line, nil
+}
+
+func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
+	refusal := connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	for name, test := range map[string]struct {
+		first, second fakeStream
+		want          []string
+		wantErr       error
+	}{
+		"renewed": {
+			fakeStream{[]string{"a"}, refusal}, fakeStream{[]string{"b"}, io.EOF}, []string{"a", "!", "b"}, io.EOF,
+		},
+		"evicted": {fakeStream{[]string{"a"}, refusal}, fakeStream{nil, io.ErrClosedPipe}, []string{"a"}, refusal},
+		"stopped": {fakeStream{[]string{"a"}, io.EOF}, fakeStream{[]string{"b"}, io.EOF}, []string{"a"}, io.EOF},
+		"refused": {fakeStream{nil, refusal}, fakeStream{[]string{"b"}, io.EOF}, nil, refusal},
+	} {
+		var got []string
+		stream := &renewingStream[string]{
+			Receiver: &test.first, warn: func(string, ...any) { got = append(got, "!") },
+			reopen: func() (session.Receiver[string], error) { return &test.second, nil },
+		}
+		line, err := stream.Receive()
+		for ; err == nil; line, err = stream.Receive() {
+			got = append(got, line)
+		}
+		if !slices.Equal(got, test.want) || err != test.wantErr {
+			t.Errorf("%s: got %q and %v, want %q and %v", name, got, err, test.want, test.wantErr)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package watchcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
+	"github.com/secgossip/secgossip/internal/host/errno"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+func NewUICmd(e *cli.Env) *cobra.Command {
+	var listen string
+	cmd := &cobra.Command{
+		Use:     "ui",
+		Short:   "Show the cluster in a browser on this host",
+		Example: "  secgossip ui",
+		RunE: withSocketSession(e, func(cmd *cobra.Command, s *session.Session) error {
+			listener, err := ui.Listen(listen)
+			switch {
+			case errors.Is(err, ui.ErrAddress):
+				return fmt.Errorf("%w: --listen %w", session.ErrUsage, err)
+			case errors.Is(err, errno.AddrInUse):
+				return problem.New(err, "choose another port with --listen")
+			case err != nil:
+				return err
+			}
+			ctx, stop := e.UntilInterrupted(cmd.Context())
+			defer stop()
+			w, canFire := cluster.NewWatcher(s), s.IsGranted(rpcauth.FireEvent) // the agent still checks each event
+			page := &ui.Page{
+				View: func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire) },
+				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
+					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
+				},
+				Security: func(ctx context.Context) []ui.Table {
+					return console.ReadSecurity(ctx, s, console.BrowserViewOf(w.Snapshot(), canFire).Node)
+				},
+				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
+					return performBrowserAction(ctx, s, action, input)
+				},
+			}
+			view := struct {
+				URL string `json:"url"`
+			}{page.URL(listener)}
+			if err := e.PrintResult(view, func(out io.Writer) { fmt.Fprintf(out, "Open %s\n", view.URL) }); err != nil {
+				return err
+			}
+			go w.Run(ctx)
+			go w.FollowWarnings(ctx)
+			return page.Serve(ctx, listener)
+		}),
+	}
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
+	return cmd
+}
+
+// performBrowserAction performs an action that the user requested in the browser.
+func performBrowserAction(
+	ctx context.Context, s *session.Session, action string, input map[string]string,
+) (string, error) {
+	if action != "event" || s.Operator == nil {
+		return "", fmt.Errorf("%q cannot be done here", action)
+	}
+	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
+	if err != nil {
+		return "", errors.New(rpc.ErrorText(session.ExplainUncertainDelivery(event, s.ExplainCallError(err))))
+	}
+	return fmt.Sprintf("Event %s was sent.", event.ID), nil
+}

@@ -1,0 +1,78 @@
+package newroot
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// This file has the warnings of other commands while the replacement of a stolen root key is unfinished.
+
+// findEmergency returns the unfinished emergency of the home, or nil. An unreadable record counts as an emergency, and
+// the commands that continue it report the cause.
+func findEmergency(e *cli.Env) (homedir.Home, *homedir.Emergency) {
+	home, err := e.ClientHome()
+	if err != nil {
+		return home, nil // the command reports that
+	}
+	emergency, err := home.ReadEmergency()
+	if err != nil {
+		return home, new(homedir.Emergency)
+	}
+	return home, emergency
+}
+
+// suggestContinuation returns the commands that finish an emergency.
+func suggestContinuation(emergency *homedir.Emergency) problem.Fix {
+	fix := problem.Do("continue with {}", trustlist.FormatContinuation(emergency))
+	if emergency.Progress == nil {
+		return fix
+	}
+	return problem.Do("{}, or with {}", fix, problem.Here("secgossip pki rotate"))
+}
+
+// ListEmergencyWarnings returns the warning of `status` for an unfinished emergency, or nothing.
+func ListEmergencyWarnings(e *cli.Env) []doctor.Finding {
+	home, emergency := findEmergency(e)
+	if emergency == nil {
+		return nil
+	}
+	files := strings.Join(lists.Convert(home.ListEmergencyFiles(), shell.Quote), " and ")
+	return []doctor.Finding{doctor.NewStatusFinding(problem.RootStolen.New(suggestContinuation(emergency), files))}
+}
+
+// WarnOfLastList warns that the rest of an emergency will end the result of a command.
+func WarnOfLastList(e *cli.Env, result string) {
+	if _, emergency := findEmergency(e); emergency != nil {
+		e.Warn("the emergency is not over, and its last step will end {}. First {}", result,
+			suggestContinuation(emergency))
+	}
+}
+
+// WarnOfEmergencyBackup warns that a backup is from an unfinished emergency.
+func WarnOfEmergencyBackup(e *cli.Env) {
+	home, emergency := findEmergency(e)
+	if emergency == nil {
+		return
+	}
+	if home.HasRoot() && !emergency.IsKeyRetired {
+		e.Warn("this backup has the stolen root key, which still works")
+	}
+	e.Warn("the thief may still have access, and a backup does not record that. In this home, {}. "+
+		"Then make another backup", suggestContinuation(emergency))
+}
+
+// ShowEndOfEmergency prints the steps that only make sense after the last trust list.
+func ShowEndOfEmergency(e *cli.Env, w io.Writer) {
+	fmt.Fprintln(w, e.Hint("The stolen root key is retired. Now invite your clients again, with {}. "+
+		"Then restore the values and bans from the plan of each run.",
+		problem.Here("secgossip invite client NAME --grant GRANT")))
+}

@@ -1,0 +1,45 @@
+package session
+
+import (
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// DescribeNewCallError is like DescribeAgentError, for a call that earlier releases lack.
+func DescribeNewCallError(err error) string {
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return "the agent has an older version"
+	}
+	return DescribeAgentError(err)
+}
+
+// ExplainUncertainDelivery extends an error of Fire with a warning that the agent may have sent the event anyway. If
+// the event has no ID, it returns err unchanged.
+func ExplainUncertainDelivery(event client.Event, err error) error {
+	if event.ID == "" {
+		return err
+	}
+	return problem.New(fmt.Errorf("%w; event %s may have been sent", err, event.ID),
+		"before you fire it again, see whether it has run: {}",
+		problem.Here("secgossip handlers runs --event {1}", event.ID))
+}
+
+func FirstAgentOf(list string) string {
+	first, _, _ := strings.Cut(list, ",")
+	return first
+}
+
+// DescribeAgentError returns the reason for a failed call, without the agent's address.
+func DescribeAgentError(err error) string {
+	if rpc.IsRefusedHandshake(err) {
+		return "it refuses this client, which may have been evicted"
+	}
+	return term.SafeText(rpc.ErrorText(RootCause(err)))
+}
