@@ -77,7 +77,7 @@ MAIN_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|en
 # CONCURRENT lists the packages whose code or tests start goroutines. It omits test tools, packages that `races` names
 # itself, and packages whose tests mostly wait for processes, passphrases or a browser.
 CONCURRENT = $(filter-out ./secgossip ./cmd/secgossip ./bench ./compat ./tools/% ./internal/test/% %/sandbox %/systemd \
-	./internal/identity/homedir ./cmd/secgossip/internal/ui, \
+	./internal/identity/homedir ./cmd/secgossip/internal/ui ./cmd/secgossip/internal/command/%, \
 	$(shell grep -rlE '^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc' --include='*.go' . | xargs dirname | sort -u))
 paren := (
 
@@ -99,7 +99,7 @@ race: ## A cluster and a real agent pass with the race detector
 races: ## Packages that start goroutines pass with the race detector
 	$(RACE) $(TESTFLAGS) $(CONCURRENT)
 	@$(RACE) -short -run '$(call tests,$(RACE_FILES:%=secgossip/%_test.go))' $(TESTFLAGS) ./secgossip
-	$(RACE) -short $(TESTFLAGS) ./cmd/secgossip
+	$(RACE) -short $(TESTFLAGS) ./cmd/secgossip ./cmd/secgossip/internal/command/...
 	$(RACE) -run 'Scripts/^($(MAIN_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 
 .PHONY: clusters

@@ -212,8 +212,8 @@ var evictionRemovals = []removal{
 		id: "K27", effect: "a repeated age readmits the attacker's hosts",
 		file: "secgossip/internal/recovery/recovery.go", test: "TestAgeOfACorrectionCountsFromTheFirstList",
 		testDir: "secgossip",
-		old: "p.countAgeFrom(p.listedAt)",
-		new: "p.countAgeFrom(time.Time{})",
+		old:     "p.countAgeFrom(p.listedAt)",
+		new:     "p.countAgeFrom(time.Time{})",
 	},
 	{
 		id: "K30", effect: "a keeper that the thief has made keeps its issuing key",
@@ -230,9 +230,10 @@ var evictionRemovals = []removal{
 	},
 	{
 		id: "K31", effect: "a host's text becomes a command",
-		file: "cmd/secgossip/theft_steps.go", test: "TestNamesFromAHostStayOneArgument",
-		old: "return shell.Quote(term.SafeText(name))",
-		new: "return term.SafeText(name)",
+		file: "cmd/secgossip/internal/term/text.go", testDir: "cmd/secgossip/internal/command/evictcmd",
+		test: "TestNamesFromAHostStayOneArgument",
+		old:  "return shell.Quote(SafeText(name))",
+		new:  "return SafeText(name)",
 	},
 	{
 		id: "K28", effect: "a new node gets no trust list",

@@ -29,9 +29,10 @@ var rightsRemovals = []removal{
 	},
 	{
 		id: "K31", effect: "a repeated revocation may have another cutoff",
-		file: "cmd/secgossip/revoke_signed.go", test: "TestAgentSupportsOnlyTheLinesThatItKnows",
-		old: "r.GetBefore().AsTime().Equal(line.Cutoff)",
-		new: "true",
+		file: "cmd/secgossip/internal/command/evictcmd/root_send.go",
+		test: "TestAgentSupportsOnlyTheLinesThatItKnows",
+		old:  "r.GetBefore().AsTime().Equal(line.Cutoff)",
+		new:  "true",
 	},
 	{
 		id: "K31", effect: "a trust list may end the root key",

@@ -101,6 +101,12 @@ func walk(t *testing.T, dir string, show func(ast.Node)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if dir == "../cmd/secgossip" {
+		for _, below := range []string{"cli", "agentlist", "newroot", "pkiflag", "startup", "command/*"} {
+			more, _ := filepath.Glob(filepath.Join(dir, "internal", below, "*.go")) // the pattern is valid
+			files = append(files, more...)
+		}
+	}
 	if filepath.Ext(dir) == ".go" {
 		files = []string{dir}
 	}
@@ -134,7 +140,7 @@ func flagsOf(t *testing.T, dir string) (flags []string) {
 }
 
 // usesOf returns the command names in the package in dir. It reads the Use fields of cobra commands and the
-// first argument of each call to newGroupCmd.
+// first argument of each call to cli.NewGroupCmd.
 func usesOf(t *testing.T, dir string) (uses []string) {
 	add := func(expr ast.Expr) {
 		if use := text(expr); use != "" {
@@ -148,7 +154,7 @@ func usesOf(t *testing.T, dir string) (uses []string) {
 				add(node.Value)
 			}
 		case *ast.CallExpr:
-			if called, ok := node.Fun.(*ast.Ident); ok && called.Name == "newGroupCmd" {
+			if method(node) == "NewGroupCmd" {
 				add(node.Args[0])
 			}
 		}

@@ -193,6 +193,7 @@ func FetchTrust(ctx context.Context, e *cli.Env, agent secgossipv1connect.AgentS
 	return rpc.CallWithTimeout(ctx, probeTimeout(e), agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
 }
 
+// Join returns the agents as NODE@HOST:PORT, with separator between them.
 func Join(agents []homedir.Agent, separator string) string {
 	return strings.Join(lists.Convert(agents, homedir.Agent.String), separator)
 }

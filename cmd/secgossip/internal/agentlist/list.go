@@ -18,6 +18,7 @@ type List struct {
 	Agents   []homedir.Agent // in the order of preference
 }
 
+// Read returns the agents of the home's client. If --rpc-addr is set, that address replaces the first agent.
 func Read(e *cli.Env, home homedir.Home) (*List, error) {
 	operator, err := home.LoadClient(time.Now())
 	if err != nil {

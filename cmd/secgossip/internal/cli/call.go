@@ -41,6 +41,7 @@ func (e *Env) SocketAfter(err error) *session.Session {
 	return e.ConnectToHost(socket)
 }
 
+// CallWith opens a session with open, runs f within the timeout, and adds a hint to the error of f.
 func (e *Env) CallWith(
 	ctx context.Context, open func() (*session.Session, error), f func(ctx context.Context, s *session.Session) error,
 ) error {

@@ -45,6 +45,7 @@ func (e *Env) CompleteNodeFlag(cmd *cobra.Command, flag string) {
 	}
 }
 
+// ListMemberNames returns completions for the members that have one of the statuses, or for all members.
 func (e *Env) ListMemberNames(statuses ...string) (names []string) {
 	e.CallForCompletion(func(ctx context.Context, s *session.Session) error {
 		names = lists.NamesWhere(cluster.FetchMembers(ctx, s), func(m *secgossipv1.Member) (string, bool) {

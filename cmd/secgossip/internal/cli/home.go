@@ -130,6 +130,7 @@ func (e *Env) FindSudoUser() (name string, withClient homedir.Home) {
 	return name, ""
 }
 
+// DescribeClientOfUser returns the advice for a user whose client is not found because of sudo.
 func DescribeClientOfUser(name string, home homedir.Home) string {
 	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(home)))
 }

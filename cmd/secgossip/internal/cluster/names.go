@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
+// NamesOf returns the names of the members.
 func NamesOf(members []*secgossipv1.Member) []string {
 	return lists.Convert(members, (*secgossipv1.Member).GetName)
 }

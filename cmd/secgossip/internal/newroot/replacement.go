@@ -7,9 +7,11 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
+// ReplacedRootText is the warning for a backup of a root key that has a successor.
 const ReplacedRootText = "the root key of this home was replaced, and no longer controls the cluster. " +
 	"Back up the home that has the new root key"
 
+// NewReplacement returns the procedure that replaces a stolen root key, with its progress and warnings on stderr.
 func NewReplacement(e *cli.Env, home homedir.Home) trustlist.Replacement {
 	return trustlist.Replacement{
 		Home: home, WorkFactor: e.WorkFactor, AfterStep: e.AfterStep,

@@ -23,6 +23,7 @@ type View struct {
 	summary string
 }
 
+// NewView returns the output for the root keys in trust, and for the progress of the members.
 func NewView(trust *pki.Trust, members []rootkey.Member, missing []string) *View {
 	id, until := trust.NewestRoot()
 	view := &View{
@@ -50,6 +51,7 @@ func (view *View) MarkUnchanged(summary string) *View {
 	return view
 }
 
+// Show prints the summary, the newest root key and the table of members.
 func (view *View) Show(w io.Writer) {
 	fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", view.summary, view.Root[:16],
 		term.FormatDate(view.ExpiresAt))

@@ -34,16 +34,19 @@ type RootFlags struct {
 	IsPiped              bool // the output goes to a command that may prompt too
 }
 
+// AddFlags adds --root-file and --passphrase-file. passphraseUsage is the help of the second flag.
 func (r *RootFlags) AddFlags(cmd *cobra.Command, passphraseUsage string) {
 	cmd.Flags().StringVar(&r.File, "root-file", "",
 		"if the home lacks the root key, copy it there from the backup `FILE` for this command")
 	cmd.Flags().StringVar(&r.PassphraseFile, "passphrase-file", "", passphraseUsage)
 }
 
-// WithRoot copies the root key from the backup file into the home, runs f, and removes the key again. If root.file
+// WithRoot copies the root key from the backup file into the home, runs f, and removes the key again. If root.File
 // is empty or the home already has the root key, WithRoot only runs f. It reads the passphrase once. The
 // caller must use cli.UntilSignal, so that no signal ends the process before the key is removed.
-func WithRoot(ctx context.Context, e *cli.Env, home homedir.Home, root RootFlags, f func(homedir.Passphrase) error) error {
+func WithRoot(
+	ctx context.Context, e *cli.Env, home homedir.Home, root RootFlags, f func(homedir.Passphrase) error,
+) error {
 	ask := func() ([]byte, error) {
 		if root.IsPiped && root.PassphraseFile == "" {
 			e.Warn("ssh in this pipe may prompt too, and would then show or take your passphrase. " +
@@ -79,4 +82,5 @@ func WithRoot(ctx context.Context, e *cli.Env, home homedir.Home, root RootFlags
 		})
 }
 
+// NewKeyUsage is the help of --new-key.
 const NewKeyUsage = "with --via, give this home's client a new key, as after the theft of a laptop"

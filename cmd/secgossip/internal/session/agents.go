@@ -31,6 +31,7 @@ func ExplainUncertainDelivery(event client.Event, err error) error {
 		problem.Here("secgossip handlers runs --event {1}", event.ID))
 }
 
+// FirstAgentOf returns the first address of a list with commas.
 func FirstAgentOf(list string) string {
 	first, _, _ := strings.Cut(list, ",")
 	return first

@@ -34,12 +34,14 @@ type AgentSetup struct {
 	IsService     bool // start the agent as a systemd service (--start)
 }
 
+// AddFlags adds --start and the flags of AddSettingFlags.
 func (a *AgentSetup) AddFlags(flags *pflag.FlagSet) {
 	a.AddSettingFlags(flags)
 	flags.BoolVar(&a.IsService, "start", false,
 		"start the agent now and at every boot, with systemctl enable --now secgossip")
 }
 
+// AddSettingFlags adds the flags for the first settings of a host.
 func (a *AgentSetup) AddSettingFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&a.advertise, "advertise", nil,
 		"advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml; repeatable")
@@ -101,6 +103,7 @@ func startHint(isInstalled, isRoot bool) problem.Fix {
 
 func isServiceInstalled() bool { return exec.Command("systemctl", "cat", Service).Run() == nil }
 
+// HasService reports whether the systemd service is installed and uses this home.
 func HasService(home homedir.Home) bool {
 	return filepath.Clean(string(home)) == homedir.InstalledHome && isServiceInstalled()
 }
@@ -191,6 +194,7 @@ func StartCommand(home homedir.Home) string {
 	return fmt.Sprintf("secgossip --home %s agent", shell.Quote(string(home)))
 }
 
+// DescribeManualStart returns the advice for a host that has no service to start its agent.
 func DescribeManualStart(node pki.Name, result via.Result) string {
 	return fmt.Sprintf("%s is set up, and has no systemd service. Start or restart its agent there:\n  %s",
 		node, term.SafeText(result.StartCommand))

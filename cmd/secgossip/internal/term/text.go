@@ -107,3 +107,12 @@ func InputText(input []byte) string {
 	}
 	return SafeText(strings.TrimSuffix(string(input), "\n"))
 }
+
+// QuoteName returns a name from another host as one argument of a printed command. An invalid name that looks like a
+// flag gets a leading space.
+func QuoteName(name string) string {
+	if strings.HasPrefix(name, "-") {
+		name = " " + name
+	}
+	return shell.Quote(SafeText(name))
+}

@@ -2,12 +2,10 @@ package term
 
 import (
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
+// DetailSuffix returns a space and the escaped text in parentheses, or "" if text is empty.
 func DetailSuffix(text string) string {
 	if text == "" {
 		return ""
@@ -27,13 +25,4 @@ func FormatRemaining(left time.Duration) string {
 		text = fmt.Sprintf("%d minutes", left/time.Minute)
 	}
 	return text
-}
-
-// QuoteName returns a name from another host as one argument of a printed command. An invalid name that looks like a
-// flag gets a leading space.
-func QuoteName(name string) string {
-	if strings.HasPrefix(name, "-") {
-		name = " " + name
-	}
-	return shell.Quote(SafeText(name))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
+// NewActionCmd returns the command `action`.
 func NewActionCmd(e *cli.Env) *cobra.Command {
 	var limit time.Duration // no default, because the agent has its own limit
 	cmd := &cobra.Command{

@@ -29,6 +29,7 @@ type firedView struct {
 	Hosts *[]client.HostResult `json:"hosts,omitempty"` // handler results; only with --wait=done
 }
 
+// NewEventCmd returns the command `event`.
 func NewEventCmd(e *cli.Env) *cobra.Command {
 	var req rpcauth.EventRequest
 	var tags []string
@@ -152,7 +153,9 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 }
 
 // fireAndShow fires an event and prints its ID. With --wait, it also waits for the hosts and prints their results.
-func fireAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcauth.EventRequest, wait eventWait, showsOutput bool) error {
+func fireAndShow(
+	ctx context.Context, e *cli.Env, s *session.Session, req rpcauth.EventRequest, wait eventWait, showsOutput bool,
+) error {
 	if wait.limit == 0 { // a wait asks all hosts
 		s.AgentServiceClient = typoWarner{s.AgentServiceClient, e, req.Name}
 	}

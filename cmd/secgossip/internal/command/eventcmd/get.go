@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewGetCmd returns the command `get`.
 func NewGetCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get [NAME]",

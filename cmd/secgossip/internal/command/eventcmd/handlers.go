@@ -52,6 +52,7 @@ func viewOfUnusedFile(f *secgossipv1.UnusedFile) unusedFileView {
 	return unusedFileView{f.GetPath(), f.GetReason(), f.GetFix()}
 }
 
+// NewHandlersCmd returns the command `handlers` with its subcommands.
 func NewHandlersCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "handlers",

@@ -155,7 +155,8 @@ func fireLines(
 			fmt.Fprintf(e.Stderr, problem.ErrorLabel+"line %d: %s\n", view.Line, term.SafeLines(view.Error))
 		}
 		if e.JSON || event.Err == nil {
-			if err := e.PrintRecord(view, func() string { return fmt.Sprintf("%d %s", view.Line, view.EventID) }); err != nil {
+			text := func() string { return fmt.Sprintf("%d %s", view.Line, view.EventID) }
+			if err := e.PrintRecord(view, text); err != nil {
 				return err, true
 			}
 		}

@@ -57,6 +57,7 @@ func describeUnanswered(r client.Reply) (view unansweredView, text string) {
 	return view, text
 }
 
+// NewQueryCmd returns the command `query`.
 func NewQueryCmd(e *cli.Env) *cobra.Command {
 	var req rpcauth.QueryRequest
 	var tags []string

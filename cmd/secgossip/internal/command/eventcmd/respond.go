@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewRespondCmd returns the command `respond`.
 func NewRespondCmd(e *cli.Env) *cobra.Command {
 	return acceptPayloadArgument(&cobra.Command{
 		Use:     "respond ID [PAYLOAD]",

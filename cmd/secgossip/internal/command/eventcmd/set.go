@@ -34,13 +34,15 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 	return cli.FlagError(cmd, err)
 }
 
+// NewSetCmd returns the command `set`.
 func NewSetCmd(e *cli.Env) *cobra.Command {
 	var waits, showsOutput bool
 	cmd := &cobra.Command{
 		Use:     "set NAME VALUE",
 		Short:   "Set a value for the handlers of present and later hosts",
 		Example: "  secgossip set --wait deploy v1.2.4\n  secgossip set --rolling 1 deploy v1.3.0",
-		Args:    cli.WithArgsHint(cli.UsageArgs(cobra.ExactArgs(2)), "=", "put a space between the name and the value, not ="),
+		Args: cli.WithArgsHint(cli.UsageArgs(cobra.ExactArgs(2)), "=",
+			"put a space between the name and the value, not ="),
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
@@ -99,7 +101,9 @@ func readValueText(e *cli.Env) ([]byte, error) {
 }
 
 // changeValue sets or unsets a value and prints the result. With a positive wait.limit, it waits for the handlers.
-func changeValue(ctx context.Context, e *cli.Env, open func() (*session.Session, error), req rpcauth.ValueRequest, wait handlerWait) error {
+func changeValue(
+	ctx context.Context, e *cli.Env, open func() (*session.Session, error), req rpcauth.ValueRequest, wait handlerWait,
+) error {
 	if err := req.Check(); err != nil {
 		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewUnsetCmd returns the command `unset`.
 func NewUnsetCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "unset NAME",

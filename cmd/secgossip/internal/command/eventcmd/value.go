@@ -39,6 +39,7 @@ type ValueView struct {
 	steps []client.RolloutHost // only for `set --rolling`
 }
 
+// NewValueView returns the output for a value, or nil if v is nil.
 func NewValueView(v *secgossipv1.Value) *ValueView {
 	if v == nil {
 		return nil

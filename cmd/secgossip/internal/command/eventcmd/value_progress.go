@@ -21,8 +21,8 @@ import (
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
 func awaitValue(
-	ctx context.Context, e *cli.Env, s *session.Session, command verdict.Command, value *secgossipv1.Value, view *ValueView,
-	wait handlerWait,
+	ctx context.Context, e *cli.Env, s *session.Session, command verdict.Command, value *secgossipv1.Value,
+	view *ValueView, wait handlerWait,
 ) error {
 	output := console.NewRunPrinter(s, view.Name, e.Stderr, wait.showsOutput)
 	stopOutput := output.Follow(ctx, view.ID)

@@ -6,6 +6,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 )
 
+// NewBanCmd returns the command `ban`.
 func NewBanCmd(e *cli.Env) *cobra.Command {
 	return (&revokeCommand{e: e}).configureCmd(&cobra.Command{
 		Use:     "ban [client|node] NAME",

@@ -1,2 +1,2 @@
-// Package evictcmd has the commands evict, ban and unban, with the procedure after a theft.
+// Package evictcmd has the commands evict, ban and unban, also after a theft.
 package evictcmd

@@ -152,8 +152,9 @@ func warnOfEvictedKeeper(
 
 func viewOfEnrollment(enrollment *secgossipv1.Enrollment) enrollmentView {
 	return enrollmentView{
-		Kind: cluster.KindText(enrollment.GetClient()), Name: enrollment.GetName(), PrincipalKey: enrollment.GetPrincipalKey(),
-		StartTime: enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
+		Kind: cluster.KindText(enrollment.GetClient()), Name: enrollment.GetName(),
+		PrincipalKey: enrollment.GetPrincipalKey(),
+		StartTime:    enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
 	}
 }
 
@@ -219,6 +220,7 @@ func enrollmentRows(all []enrollmentView) [][]string {
 	return rows
 }
 
+// NewEvictCmd returns the command `evict`.
 func NewEvictCmd(e *cli.Env) *cobra.Command {
 	c := &revokeCommand{e: e}
 	cmd := c.configureCmd(&cobra.Command{

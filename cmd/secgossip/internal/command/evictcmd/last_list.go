@@ -25,11 +25,13 @@ func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	if err != nil {
 		return s.ExplainCallError(err)
 	}
-	view := &theftView{Values: lists.Convert(stored.GetValues(), eventcmd.NewValueView), laptopClient: string(s.Operator.Name)}
+	view := &theftView{
+		Values: lists.Convert(stored.GetValues(), eventcmd.NewValueView), laptopClient: string(s.Operator.Name),
+	}
 	for _, ban := range last.Revocations {
 		if secgossip.Verb(ban.GetVerb()) == secgossip.VerbBan {
 			view.addCancellation(cancelledView{
-				Kind: cluster.KindText(ban.GetClient()), Name: ban.GetName(), Verb: secgossip.Verb(ban.GetVerb()),
+				Kind: cluster.KindText(ban.GetClient()), Name: ban.GetName(), Verb: secgossip.VerbBan,
 				KnownSince: ban.GetIssued().AsTime(), SignedBy: ban.GetKeeper(), Reason: ban.GetReason(),
 			}, "")
 		}

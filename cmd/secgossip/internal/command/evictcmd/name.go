@@ -10,7 +10,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/pkicmd"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
@@ -64,7 +63,7 @@ func checkNodeName(ctx context.Context, s *session.Session, view *revokedView, n
 	if view.hasKeyOf(name) {
 		return
 	}
-	if members := lists.Convert(cluster.FetchMembers(ctx, s), (*secgossipv1.Member).GetName); !slices.Contains(members, name) {
+	if members := cluster.NamesOf(cluster.FetchMembers(ctx, s)); !slices.Contains(members, name) {
 		view.markUnknown(unknownNodeWarning, name)
 		view.SimilarName = scalar.NearestWord(name, members)
 	}

@@ -67,7 +67,8 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 
 // addCancellation adds a revocation with the command that repeats it.
 func (view *theftView) addCancellation(cancelled cancelledView, rootFile string) {
-	cancelled.Command = fmt.Sprintf("secgossip %s %s %s", cancelled.Verb, cancelled.Kind, term.QuoteName(cancelled.Name))
+	cancelled.Command = fmt.Sprintf("secgossip %s %s %s",
+		cancelled.Verb, cancelled.Kind, term.QuoteName(cancelled.Name))
 	// The attacker may have chosen the reason, so include it only if it needs no escaping.
 	isPlain := term.SafeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
 	if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {

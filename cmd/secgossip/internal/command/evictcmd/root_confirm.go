@@ -52,7 +52,8 @@ func (r *rootRevocation) confirmAtKeepers(ctx context.Context, s *session.Sessio
 		case errors.Is(err, errLacksRevocation):
 			return r.explainUnconfirmed(fmt.Sprintf("%s: %v", term.SafeText(agent.String()), err))
 		default:
-			reasons = append(reasons, fmt.Sprintf("%s: %s", term.SafeText(agent.String()), session.DescribeAgentError(err)))
+			reasons = append(reasons,
+				fmt.Sprintf("%s: %s", term.SafeText(agent.String()), session.DescribeAgentError(err)))
 		}
 	}
 	if !isConfirmed {
@@ -61,7 +62,8 @@ func (r *rootRevocation) confirmAtKeepers(ctx context.Context, s *session.Sessio
 	return nil
 }
 
-// awaitRevocation waits until the agent lists the signed revocation. It returns errLacksRevocation after cluster.GossipWait.
+// awaitRevocation waits until the agent lists the signed revocation. It returns errLacksRevocation after
+// cluster.GossipWait.
 func (r *rootRevocation) awaitRevocation(ctx context.Context, agent homedir.Agent) error {
 	probe, err := agentlist.OpenProbe(r.e, r.home, []homedir.Agent{agent})
 	if err != nil {

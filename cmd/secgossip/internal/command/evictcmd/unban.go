@@ -6,6 +6,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 )
 
+// NewUnbanCmd returns the command `unban`.
 func NewUnbanCmd(e *cli.Env) *cobra.Command {
 	return (&revokeCommand{e: e}).configureCmd(&cobra.Command{
 		Use:     "unban [client|node] NAME",

@@ -98,10 +98,14 @@ func listKeyHolders(ctx context.Context, e *cli.Env, s *session.Session) (all []
 		all = append(all, pkicmd.EnrolledView(enrollment))
 	}
 	for _, member := range cluster.FetchMembers(ctx, s) {
-		all = append(all, pkicmd.IdentityView{Kind: "node", Name: member.GetName(), Fingerprint: member.GetPrincipalKey()})
+		all = append(all, pkicmd.IdentityView{
+			Kind: "node", Name: member.GetName(), Fingerprint: member.GetPrincipalKey(),
+		})
 	}
 	for _, token := range listIssuedTokens(e) {
-		all = append(all, pkicmd.IdentityView{Kind: "client", Name: string(token.Subject), Fingerprint: pkiflag.Fingerprint(token.Key)})
+		all = append(all, pkicmd.IdentityView{
+			Kind: "client", Name: string(token.Subject), Fingerprint: pkiflag.Fingerprint(token.Key),
+		})
 	}
 	return slices.DeleteFunc(all, func(one pkicmd.IdentityView) bool {
 		_, err := pki.ParseName(one.Name) // a host must not put a flag into a command

@@ -25,6 +25,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
+// NewAgentCmd returns the command `agent`.
 func NewAgentCmd(e *cli.Env) *cobra.Command {
 	var files []string
 	var check bool

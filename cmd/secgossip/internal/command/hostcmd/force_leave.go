@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
+// NewForceLeaveCmd returns the command `force-leave`.
 func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 	var prune bool
 	cmd := &cobra.Command{

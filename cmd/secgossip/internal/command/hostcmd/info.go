@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
+// NewInfoCmd returns the command `info`.
 func NewInfoCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "info",

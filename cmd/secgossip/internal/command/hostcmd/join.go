@@ -25,6 +25,7 @@ type joinFailureView struct {
 	Reason  string `json:"reason"`
 }
 
+// NewJoinCmd returns the command `join`.
 func NewJoinCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "join ADDRESS...",

@@ -20,6 +20,7 @@ import (
 // leaveCommand chooses the connection for `leave`.
 type leaveCommand struct{ e *cli.Env }
 
+// NewLeaveCmd returns the command `leave`.
 func NewLeaveCmd(e *cli.Env) *cobra.Command {
 	c := leaveCommand{e}
 	return &cobra.Command{

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 )
 
+// NewReloadCmd returns the command `reload`.
 func NewReloadCmd(e *cli.Env) *cobra.Command {
 	var service bool
 	cmd := &cobra.Command{
@@ -50,6 +51,7 @@ func NewReloadCmd(e *cli.Env) *cobra.Command {
 	return cmd
 }
 
+// ShowNotes prints the notes of an agent about its reloaded settings.
 func ShowNotes(e *cli.Env, notes []string) {
 	for _, note := range notes {
 		e.Warn("note: {}", term.SafeText(note))

@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewTagsCmd returns the command `tags`.
 func NewTagsCmd(e *cli.Env) *cobra.Command {
 	var set, deleted []string
 	cmd := &cobra.Command{

@@ -2,6 +2,7 @@ package keyscmd
 
 import "github.com/spf13/cobra"
 
+// NewKeygenCmd returns the command `keygen`.
 func NewKeygenCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:     "keygen",

@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewKeysCmd returns the command `keys` with its subcommands.
 func NewKeysCmd(e *cli.Env) *cobra.Command {
 	steps := cli.HideCommands(newKeysInstallCmd(e), newKeysUseCmd(e), newKeysRemoveCmd(e))
 	return cli.NewGroupCmd("keys", "List and rotate gossip keys", "  secgossip keys rotate",

@@ -23,6 +23,7 @@ type agentView struct {
 	Error   string `json:"error,omitempty"` // empty if the agent answers
 }
 
+// NewAgentsCmd returns the command `agents` with its subcommands.
 func NewAgentsCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "agents",

@@ -206,7 +206,8 @@ func identitiesOf(
 // markRevokedKeys sets the status "evicted" for the issuers and clients whose keys a trust list has revoked.
 func markRevokedKeys(views []IdentityView, ended []ed25519.PublicKey) {
 	for i, v := range views {
-		if slices.ContainsFunc(ended, func(key ed25519.PublicKey) bool { return pkiflag.Fingerprint(key) == v.Fingerprint }) {
+		isSameKey := func(key ed25519.PublicKey) bool { return pkiflag.Fingerprint(key) == v.Fingerprint }
+		if slices.ContainsFunc(ended, isSameKey) {
 			views[i].Status = "evicted"
 		}
 	}

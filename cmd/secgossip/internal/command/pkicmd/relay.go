@@ -24,7 +24,9 @@ func newRelayCmd(e *cli.Env) *cobra.Command {
 				Home:       home,
 				FormatHint: func(err error) string { return e.Hint("{}", session.HintOf(err)) },
 				StartAgent: func(ctx context.Context, first settings.InitialConfig, mustRestart bool) (string, error) {
-					agent := startup.AgentSetup{WritablePaths: first.HandlerWritable, IsService: startup.HasService(home)}
+					agent := startup.AgentSetup{
+						WritablePaths: first.HandlerWritable, IsService: startup.HasService(home),
+					}
 					_, err := agent.StartOrRestart(ctx, home, mustRestart)
 					if agent.IsService || !mustRestart && home.LockedBy() != "" {
 						return "", err

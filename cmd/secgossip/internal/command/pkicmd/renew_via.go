@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// This file has the commands that sign with the root key here, and with the records of the member that --via names.
+// With --via, `pki renew` signs with the root key here, and with the records of the member that --via names.
 
 // renewVia certifies the client of a laptop again, and checks that an agent accepts it.
 func renewVia(

@@ -36,6 +36,7 @@ func newSignerCmd(e *cli.Env) *cobra.Command {
 	}
 }
 
+// FormatSigner returns the line of a client for a file of signers.
 func FormatSigner(own *homedir.Client) (string, error) {
 	key, err := ssh.NewPublicKey(own.Key.Public()) // not from the certificate, which a keeper has written
 	if err != nil {

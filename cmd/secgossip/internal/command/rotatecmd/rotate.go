@@ -26,6 +26,7 @@ type rootRotation struct {
 	isStatusOnly, isDryRun, isRepeat bool
 }
 
+// NewRotateRootCmd returns the command `pki rotate`.
 func NewRotateRootCmd(e *cli.Env) *cobra.Command {
 	r := &rootRotation{e: e, Rotation: rootkey.Rotation{Warn: e.Warn}}
 	cmd := &cobra.Command{

@@ -28,6 +28,7 @@ type remarkView struct {
 	NextStep string `json:"next"`
 }
 
+// NewImportSerfCmd returns the command `import-serf`.
 func NewImportSerfCmd(e *cli.Env) *cobra.Command {
 	var out string
 	var besideSerf bool

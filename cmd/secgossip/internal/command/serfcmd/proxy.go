@@ -28,6 +28,7 @@ type proxyView struct {
 	Allow  []string `json:"allow"`
 }
 
+// NewSerfProxyCmd returns the command `serf-proxy`.
 func NewSerfProxyCmd(e *cli.Env) *cobra.Command {
 	var listen, keyFile string
 	allow := []string{}

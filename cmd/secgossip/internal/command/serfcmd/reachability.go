@@ -24,6 +24,7 @@ type reachabilityView struct {
 	MissingNodes []string `json:"missing"`
 }
 
+// NewReachabilityCmd returns the command `reachability`.
 func NewReachabilityCmd(e *cli.Env) *cobra.Command {
 	var verbose bool
 	cmd := &cobra.Command{

@@ -23,6 +23,7 @@ type rttView struct {
 	Milli float64 `json:"rtt_ms"`
 }
 
+// NewRTTCmd returns the command `rtt`.
 func NewRTTCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rtt NODE [NODE]",

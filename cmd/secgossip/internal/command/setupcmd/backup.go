@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewBackupCmd returns the command `backup`.
 func NewBackupCmd(e *cli.Env) *cobra.Command {
 	var passphrase prompt.NewSource
 	var unlock homedir.Unlock

@@ -41,6 +41,7 @@ type enrollFlags struct {
 	unlock homedir.Unlock
 }
 
+// NewEnrollCmd returns the command `enroll`.
 func NewEnrollCmd(e *cli.Env) *cobra.Command {
 	var flags enrollFlags
 	cmd := &cobra.Command{

@@ -39,7 +39,9 @@ func readPacked(text []byte, from io.Reader) (*homedir.Packed, error) {
 }
 
 // installPacked stores the identity from `pki issue --out -`, starts or restarts the agent, and prints the result.
-func installPacked(ctx context.Context, e *cli.Env, home homedir.Home, p *homedir.Packed, flags *enrollFlags) (err error) {
+func installPacked(
+	ctx context.Context, e *cli.Env, home homedir.Home, p *homedir.Packed, flags *enrollFlags,
+) (err error) {
 	defer p.Wipe()
 	order := homedir.InstallOptions{RPCAddr: e.RPCAddr}
 	if flags.node != "" {

@@ -23,6 +23,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewInitCmd returns the command `init`.
 func NewInitCmd(e *cli.Env) *cobra.Command {
 	var cluster, node, destination string
 	var passphrase prompt.NewSource

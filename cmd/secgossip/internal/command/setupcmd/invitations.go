@@ -89,6 +89,7 @@ type OpenInvitationView struct {
 	Replacement  string `json:"replacement,omitempty"` // command that creates a similar invitation
 }
 
+// ViewOfInvitation returns the output for an invitation that a keeper has listed.
 func ViewOfInvitation(invitation *secgossipv1.OpenInvitation) OpenInvitationView {
 	view := OpenInvitationView{
 		ID: invitation.GetId(), Kind: cluster.KindText(invitation.GetClient()),

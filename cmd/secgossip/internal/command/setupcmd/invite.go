@@ -24,6 +24,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewInviteCmd returns the command `invite`.
 func NewInviteCmd(e *cli.Env) *cobra.Command {
 	order := invitationOrder{Invitation: rpcauth.Invitation{Kind: pki.KindNode}}
 	var remote viaFlags

@@ -21,6 +21,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewRestoreCmd returns the command `restore`.
 func NewRestoreCmd(e *cli.Env) *cobra.Command {
 	var passphraseFile string
 	var onlyRoot bool

@@ -68,7 +68,9 @@ type missingSettings struct {
 
 // findMissingSettings compares the settings of the restored node with the agent that --rpc-addr names. It returns nil
 // without that flag. If a call fails, it prints a warning and returns nil, because the home is restored anyway.
-func findMissingSettings(ctx context.Context, e *cli.Env, node string, own restoredSettings) (missing *missingSettings) {
+func findMissingSettings(
+	ctx context.Context, e *cli.Env, node string, own restoredSettings,
+) (missing *missingSettings) {
 	if e.RPCAddr == "" || own.err != nil {
 		return nil
 	}

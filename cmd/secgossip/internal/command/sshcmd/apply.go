@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewApplyCmd returns the command `apply`.
 func NewApplyCmd(e *cli.Env) *cobra.Command {
 	var order site.Order
 	choice := &hostChoice{viaCommand: problem.Here("secgossip apply FOLDER --via HOST")}

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// NewInstallCmd returns the command `install`.
 func NewInstallCmd(e *cli.Env) *cobra.Command {
 	choice := &hostChoice{viaCommand: problem.Here("secgossip install PACKAGES --via HOST")}
 	cmd := &cobra.Command{

@@ -28,6 +28,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewAuditCmd returns the command `audit` with its subcommands.
 func NewAuditCmd(e *cli.Env) *cobra.Command {
 	return cli.NewGroupCmd("audit", "Show or verify audit logs", "  secgossip audit show --since 24h",
 		newAuditShowCmd(e), newAuditVerifyCmd(e))

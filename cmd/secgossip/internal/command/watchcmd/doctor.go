@@ -42,6 +42,7 @@ type doctorView struct {
 	hasOnlySilentNodes bool // every finding is about other nodes that do not answer
 }
 
+// NewDoctorCmd returns the command `doctor`.
 func NewDoctorCmd(e *cli.Env) *cobra.Command {
 	var bundle string
 	cmd := &cobra.Command{

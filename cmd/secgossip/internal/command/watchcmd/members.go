@@ -32,6 +32,7 @@ type memberFilter struct {
 	request          *secgossipv1.ListMembersRequest // the same filter for the agent
 }
 
+// NewMembersCmd returns the command `members`.
 func NewMembersCmd(e *cli.Env) *cobra.Command {
 	var filter memberFilter
 	var detailed bool

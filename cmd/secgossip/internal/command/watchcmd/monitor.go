@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 )
 
+// NewMonitorCmd returns the command `monitor`.
 func NewMonitorCmd(e *cli.Env) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{

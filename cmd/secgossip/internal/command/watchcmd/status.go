@@ -24,6 +24,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
+// NewStatusCmd returns the command `status`.
 func NewStatusCmd(e *cli.Env) *cobra.Command {
 	var wait string
 	cmd := &cobra.Command{

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 )
 
+// NewStreamCmd returns the command `stream`.
 func NewStreamCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "stream [FILTER...]",

@@ -20,6 +20,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
+// NewTopCmd returns the command `top`.
 func NewTopCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "top",

@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// NewUICmd returns the command `ui`.
 func NewUICmd(e *cli.Env) *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
