@@ -139,7 +139,8 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 			lost, doubled, err = lost+l, doubled+d, errors.Join(err, countErr)
 		})
 	}
-	if counting.Wait(); err != nil {
+	counting.Wait()
+	if err != nil {
 		return nil, err
 	}
 	others := float64(len(fired) * (s.size() - 1))

@@ -40,7 +40,8 @@ func measureWaitCosts(ctx context.Context, bin string) (result table, err error)
 			lag, lagErr := measureExitLag(ctx, s, args)
 			row, err = append(row, fmt.Sprintf("%.0f ms", milliseconds(lag))), errors.Join(err, lagErr)
 		}
-		if result.addRow(row...); err == nil && agents == 3 {
+		result.addRow(row...)
+		if err == nil && agents == 3 {
 			err = addLoadRows(ctx, s, commands, &result)
 		}
 		if err := errors.Join(err, s.stop()); err != nil {

@@ -75,7 +75,8 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
-	if req.LTime = 0; req.Name == rpcauth.ValueQuery { // it starts no handler, so a conversation may repeat it
+	req.LTime = 0
+	if req.Name == rpcauth.ValueQuery { // it starts no handler, so a conversation may repeat it
 		missing, err = (&conversation{client: c}).query(ctx, req, to, func([]string, bool) {})
 		return missing, c.replaceErrorIfClosed(err)
 	}

@@ -45,7 +45,8 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			begun, fired, said := time.Now(), 0, 0
 			agent := &Client{Busy: func(reason string, pause time.Duration) {
-				if said++; reason != "too many events at once; try again" || pause != busyPause<<(said-1) {
+				said++
+				if reason != "too many events at once; try again" || pause != busyPause<<(said-1) {
 					t.Errorf("%s: it says %q and pauses for %v", what, reason, pause)
 				}
 			}}

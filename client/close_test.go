@@ -63,7 +63,8 @@ func TestFireEndsWithItsContextDuringARenewal(t *testing.T) {
 		defer cancel()
 		for _, fire := range []func(context.Context, rpcauth.EventRequest) (Event, error){client.Fire, client.fireAlone} {
 			begun := time.Now()
-			if fire(ctx, rpcauth.EventRequest{Name: "deploy"}); time.Since(begun) > time.Second {
+			fire(ctx, rpcauth.EventRequest{Name: "deploy"})
+			if time.Since(begun) > time.Second {
 				t.Errorf("it ended after %v, want a second at most", time.Since(begun))
 			}
 		}

@@ -54,7 +54,8 @@ func (c *conversation) query(ctx context.Context, req rpcauth.QueryRequest, to Q
 	}
 	ctx = rpc.WithOneAgent(ctx)
 	origin, err := c.client.prepareQuery(ctx)
-	if c.origin.Store(origin); err != nil {
+	c.origin.Store(origin)
+	if err != nil {
 		return nil, err
 	}
 	return c.client.sendQuery(ctx, req, origin, to, onStart)

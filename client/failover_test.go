@@ -45,7 +45,8 @@ type crashingAgent struct {
 func (a *crashingAgent) receive(signed []byte) error {
 	a.scene.mu.Lock()
 	defer a.scene.mu.Unlock()
-	if a.scene.requests = append(a.scene.requests, signed); len(a.scene.requests) == 1 {
+	a.scene.requests = append(a.scene.requests, signed)
+	if len(a.scene.requests) == 1 {
 		return a.crash()
 	}
 	return a.scene.refusal

@@ -51,7 +51,8 @@ func TestClientIsRenewedWithoutACall(t *testing.T) {
 		}
 		client.Close()
 		asked := keeper.requests.Load()
-		if time.Sleep(24 * time.Hour); keeper.requests.Load() > asked {
+		time.Sleep(24 * time.Hour)
+		if keeper.requests.Load() > asked {
 			t.Error("it asks after Close")
 		}
 	})

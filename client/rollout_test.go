@@ -33,7 +33,8 @@ func startFleet(t *testing.T, size int) *fleet {
 	dir := startAgent(t)
 	f := &fleet{agent: openClient(t, dir)}
 	answer := func(q secgossip.Query) {
-		if f.replies.Add(1); q.Ack {
+		f.replies.Add(1)
+		if q.Ack {
 			f.replies.Add(1)
 		}
 		payload, _ := cose.Marshal([][3]uint32{{0, 1, 0}, {}})
@@ -106,7 +107,8 @@ func (a *denyingAgent) FireEvent(
 	ctx context.Context, req *secgossipv1.FireEventRequest,
 ) (*secgossipv1.FireEventResponse, error) {
 	a.events[string(req.GetEvent())] = true
-	if a.calls++; a.calls <= 2 {
+	a.calls++
+	if a.calls <= 2 {
 		return nil, connect.NewError(connect.CodeUnavailable, "agent is stopping").WithRemote()
 	}
 	return a.AgentServiceClient.FireEvent(ctx, req)
@@ -117,7 +119,8 @@ func TestAgentCannotMakeARolloutSignAStepAgain(t *testing.T) {
 	f := startFleet(t, 1)
 	agent := &denyingAgent{AgentServiceClient: f.agent.AgentServiceClient, events: make(map[string]bool)}
 	f.agent.AgentServiceClient = agent
-	if f.rollOut(t, 1); agent.calls != 3 || len(agent.events) != 1 {
+	f.rollOut(t, 1)
+	if agent.calls != 3 || len(agent.events) != 1 {
 		t.Errorf("got %d events in %d calls, want one event in 3 calls", len(agent.events), agent.calls)
 	}
 }

@@ -68,7 +68,8 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 		case <-ctx.Done():
 		}
 		c.queue.mu.Lock()
-		if all[i] = s.result; !s.isFinished() {
+		all[i] = s.result
+		if !s.isFinished() {
 			all[i].Err = ctx.Err() // if the event is still unsigned, it is never sent
 		}
 		c.queue.mu.Unlock()

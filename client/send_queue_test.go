@@ -67,7 +67,8 @@ func (a *eventAgent) FireEvents(_ context.Context, req *secgossipv1.FireEventsRe
 		if err != nil {
 			return nil, err
 		}
-		if busy = busy || code == connect.CodeResourceExhausted.String(); busy {
+		busy = busy || code == connect.CodeResourceExhausted.String()
+		if busy {
 			code = connect.CodeResourceExhausted.String()
 		}
 		if code == "" {

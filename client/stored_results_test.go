@@ -23,7 +23,8 @@ func TestVanishedHandlerIsARestartOnlyIfTheHostForgetsResults(t *testing.T) {
 		waiting := uint32(1)
 		answer := func(q secgossip.Query) {
 			counts := [][3]uint32{{waiting, 0, 0}, {}}
-			if waiting = 0; bytes.HasPrefix(q.Payload, storage[:]) {
+			waiting = 0
+			if bytes.HasPrefix(q.Payload, storage[:]) {
 				counts[0][1] = storageRuns
 			}
 			payload, _ := cose.Marshal(counts)

@@ -86,7 +86,8 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 	}
 	w.onResult = func(result judgedResult) {
 		before, host := hosts[result.node], result.toHostResult()
-		if hosts[host.Node] = host; command.OnVerdict != nil {
+		hosts[host.Node] = host
+		if command.OnVerdict != nil {
 			command.OnVerdict(host.Node, result.state)
 		}
 		if host.State != before.State && options.OnChange != nil {

@@ -170,7 +170,8 @@ func (w *handlerWait) PrepareRound(ctx context.Context) error {
 	asked, err := question.Ask(ctx, w.send, question.Storage{})
 	for _, node := range slices.Sorted(maps.Keys(w.lostRuns)) {
 		isStored, hasAnswered := asked.ByHost[node]
-		if w.doubtful[node] = hasAnswered; isStored {
+		w.doubtful[node] = hasAnswered
+		if isStored {
 			w.setState(node, verdict.NoHandler)
 		} else if hasAnswered {
 			w.setState(node, verdict.Interrupted)

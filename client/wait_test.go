@@ -95,7 +95,8 @@ type olderMembers struct {
 func (o olderMembers) ListMembers(ctx context.Context, req *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
 	listed, err := o.AgentServiceClient.ListMembers(ctx, req)
 	for _, m := range listed.GetMembers() {
-		if m.Protocol = "1.8"; m.Name == "old-agent" {
+		m.Protocol = "1.8"
+		if m.Name == "old-agent" {
 			m.Release = "0.1.0"
 		}
 	}

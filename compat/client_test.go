@@ -47,7 +47,8 @@ func (c *cluster) testPackage(t *testing.T) {
 			"no tag": {tags: map[string]string{"rack": ""}, want: 2},
 		} {
 			some, err := caller.MembersFiltered(filter.tags, filter.status, filter.name)
-			if check(t, err); len(some) != filter.want {
+			check(t, err)
+			if len(some) != filter.want {
 				t.Errorf("%s: got %+v", name, some)
 			}
 		}
@@ -63,7 +64,8 @@ func (c *cluster) testPackage(t *testing.T) {
 			t.Errorf("got %v", stats)
 		}
 		keys, nodes, _, err := caller.ListKeys()
-		if check(t, err); nodes != 2 || !slices.Equal(slices.Collect(maps.Values(keys)), []int{2}) {
+		check(t, err)
+		if nodes != 2 || !slices.Equal(slices.Collect(maps.Values(keys)), []int{2}) {
 			t.Errorf("got keys %v of %d nodes", keys, nodes)
 		}
 		check(t, lab.AwaitFor(t.Context(), patience, func(context.Context) error { // the coordinate appears after the first probe
@@ -89,7 +91,8 @@ func (c *cluster) testPackage(t *testing.T) {
 		check(t, caller.UpdateTags(map[string]string{"zone": "a", "new": "b"}, nil))
 		check(t, caller.UpdateTags(map[string]string{"zone": "c"}, []string{"zone", "new", "never"}))
 		some, err := caller.MembersFiltered(map[string]string{"zone": "c", "new": ""}, "", "web-1")
-		if check(t, err); len(some) != 1 {
+		check(t, err)
+		if len(some) != 1 {
 			t.Errorf("got %+v", some)
 		}
 		if n, err := caller.Join([]string{c.nodes[1].Gossip}, false); err != nil || n != 1 {
@@ -149,7 +152,8 @@ func (c *cluster) testPackage(t *testing.T) {
 				}
 			}
 		}()
-		if _, answers = ask(t, caller, client.QueryParam{Name: "who", FilterNodes: []string{"web-1"}}); answers["web-1"] != "by a program" {
+		_, answers = ask(t, caller, client.QueryParam{Name: "who", FilterNodes: []string{"web-1"}})
+		if answers["web-1"] != "by a program" {
 			t.Errorf("got answers %q", answers)
 		}
 		check(t, receive(t, answered))

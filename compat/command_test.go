@@ -41,7 +41,8 @@ func (c *cluster) testCommand(t *testing.T) {
 			args := strings.Fields(line)
 			theirs, theirCode := run(genuine, c.proxy, args)
 			ours, ourCode := run(link, c.nodes[0].RPC, args)
-			if theirs, ours = normalizeOutput(theirs), normalizeOutput(ours); theirs != ours || theirCode != ourCode {
+			theirs, ours = normalizeOutput(theirs), normalizeOutput(ours)
+			if theirs != ours || theirCode != ourCode {
 				t.Errorf("Serf's ends with %d:\n%s\nours with %d:\n%s", theirCode, theirs, ourCode, ours)
 			}
 		})

@@ -66,7 +66,8 @@ func (a *sharedAction) withdrawRequests(isSelected func(*actionRequests) bool) {
 		if run == nil {
 			continue
 		}
-		if run.requesters = slices.DeleteFunc(run.requesters, isSelected); len(run.requesters) == 0 {
+		run.requesters = slices.DeleteFunc(run.requesters, isSelected)
+		if len(run.requesters) == 0 {
 			run.cancel()
 			if run == a.nextRun {
 				a.nextRun = nil

@@ -73,7 +73,8 @@ func TestCancelSparesTheSameTextOtherNamesAndLaterRuns(t *testing.T) {
 		deployEvent("hang", 6), deployValue("hang", 7), deployEvent("old", 4), deployValue("old", 3),
 		{Kind: KindUser, Name: "other", LTime: 8}, {Kind: KindQuery, Name: "deploy", LTime: 9},
 	} {
-		if deliver(r, e); run.ctx.Err() != nil {
+		deliver(r, e)
+		if run.ctx.Err() != nil {
 			t.Fatalf("%s with %q has cancelled the run, want that it continues", e.formatKindAndName(), e.Payload)
 		}
 	}
@@ -170,10 +171,12 @@ func TestCancelKeepsAnActionThatAnotherRunNeeds(t *testing.T) {
 	shared := &sharedAction{activeRun: &actionRun{
 		requesters: []*actionRequests{mine, other}, cancel: func() { isCancelled = true },
 	}}
-	if shared.withdrawRequests(func(by *actionRequests) bool { return by == mine }); isCancelled {
+	shared.withdrawRequests(func(by *actionRequests) bool { return by == mine })
+	if isCancelled {
 		t.Error("the action was cancelled, want that it continues for the other run")
 	}
-	if shared.withdrawRequests(func(by *actionRequests) bool { return by == other }); !isCancelled {
+	shared.withdrawRequests(func(by *actionRequests) bool { return by == other })
+	if !isCancelled {
 		t.Error("the action continues without a requester, want that it is cancelled")
 	}
 }

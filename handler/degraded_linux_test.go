@@ -103,7 +103,8 @@ func TestDegradedStateIsLoggedOncePerChange(t *testing.T) {
 		hung   bool
 		logged int
 	}{{false, 0}, {true, 1}, {true, 1}, {false, 2}, {false, 2}, {true, 3}} {
-		if w.timedOutRun = nil; step.hung {
+		w.timedOutRun = nil
+		if step.hung {
 			w.timedOutRun = &Result{Begin: time.Now(), version: w.spec.readVersion()}
 		}
 		w.updateHealth()

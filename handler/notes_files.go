@@ -171,7 +171,8 @@ func findRefusedFiles(stderr Output) (files []refusedFile) {
 		if slices.Contains(files, file) || bashSocketPathPattern().MatchString(path) {
 			continue
 		}
-		if files = append(files, file); len(files) == maxRefusedPaths {
+		files = append(files, file)
+		if len(files) == maxRefusedPaths {
 			break
 		}
 	}

@@ -90,7 +90,8 @@ func (o *runOrder) wakeWaiting() {
 
 // addCount adds n to the count of w, and deletes the entry if it becomes 0.
 func addCount(counts map[*worker]int, w *worker, n int) {
-	if counts[w] += n; counts[w] == 0 {
+	counts[w] += n
+	if counts[w] == 0 {
 		delete(counts, w)
 	}
 }

@@ -15,7 +15,8 @@ func (w *worker) checkClient(e Event) error {
 // it returns the error for the last requester.
 func checkRequesters(requesters []*actionRequests) (refusal error) {
 	for _, requester := range requesters {
-		if refusal = requester.checkClient(); refusal == nil {
+		refusal = requester.checkClient()
+		if refusal == nil {
 			break
 		}
 	}

@@ -168,7 +168,8 @@ func (q *queryRuns) noteEndedRun(e Event, failure string) {
 	if run := q.byID[e.EventID]; run != nil {
 		run.failure = cmp.Or(run.failure, failure)
 		failure = run.failure
-		if run.handlers--; run.handlers == 0 {
+		run.handlers--
+		if run.handlers == 0 {
 			last = true
 			q.forgetLocked(e.EventID)
 		}

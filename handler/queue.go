@@ -210,7 +210,8 @@ func (q *queue) earliestSequence() (turn uint64, ok bool) {
 func (q *queue) removeLocked() queuedEvent {
 	e := q.events[0]
 	q.events[0] = queuedEvent{} // release the payload
-	if q.events = q.events[1:]; len(q.events) == 0 {
+	q.events = q.events[1:]
+	if len(q.events) == 0 {
 		q.events = nil // release the array of a burst
 	}
 	q.adjustByteTotalsLocked(e, -1)

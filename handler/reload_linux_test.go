@@ -257,7 +257,8 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	// Decreasing counters would look like a restart of the agent, and monitoring would count the failures
 	// again.
 	want := Totals{Runs: 3, Failures: 1, Dropped: 1}
-	if reload(t, r); r.Totals() != want {
+	reload(t, r)
+	if r.Totals() != want {
 		t.Errorf("without the handler: got %+v, want %+v", r.Totals(), want)
 	}
 }

@@ -185,7 +185,8 @@ func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
 
 // readNested parses a command line that is an argument of sh -c, eval or trap.
 func (p *commandLineParser) readNested(line string) {
-	if p.depth++; p.depth <= 4 {
+	p.depth++
+	if p.depth <= 4 {
 		_ = p.parseLine(line) // the shell reports syntax errors at run time
 	}
 	p.depth--

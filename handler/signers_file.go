@@ -58,7 +58,8 @@ func parseSigners(raw []byte) (keys [][ed25519.PublicKeySize]byte, _ error) {
 		return nil, err
 	}
 	for i, line := range bytes.Split(text, []byte("\n")) {
-		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
 		// The prefix excludes options such as from=, which would restrict nothing here.

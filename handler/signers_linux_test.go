@@ -124,7 +124,8 @@ func TestUnusableSignersAllowNoRun(t *testing.T) {
 	} {
 		p.writeSigners(t, text, mode)
 		reload(t, p.Runner, p.spec)
-		if p.Dispatch(*signedBy(listedKey, deployEvent("v1", 1))); len(p.refusals) != 1 || !p.hasWarning(problem.SignersUnusable) {
+		p.Dispatch(*signedBy(listedKey, deployEvent("v1", 1)))
+		if len(p.refusals) != 1 || !p.hasWarning(problem.SignersUnusable) {
 			t.Fatalf("%.99q with mode %o: got %d refusals, want one and a warning", text, mode, len(p.refusals))
 		}
 		<-p.refusals

@@ -97,7 +97,8 @@ func (r *Runner) reportCutShortRuns() {
 		if r.config.OnCutShort != nil {
 			r.config.OnCutShort(k.Event)
 		}
-		if count++; count <= maxLoggedInterruptedRuns {
+		count++
+		if count <= maxLoggedInterruptedRuns {
 			r.logger().Warn("handler run was cut short when the agent was killed, and is not repeated",
 				"handler", escapeForLog(k.Handler), "event", event, "event_id", k.Event.EventID)
 		}

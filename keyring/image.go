@@ -154,7 +154,8 @@ const (
 
 // appendHead appends a data item's head with the shortest argument.
 func appendHead(dst []byte, major byte, argument uint64) []byte {
-	switch major <<= 5; {
+	major <<= 5
+	switch {
 	case argument < 24:
 		return append(dst, major|byte(argument))
 	case argument < 1<<8:

@@ -134,14 +134,16 @@ func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
 	for i := range maxAccepted + 1 {
 		a.addIdentity(key(i), end, testNow)
 	}
-	if a.addIdentity(key(0), end+1, testNow); !a.hasIdentity(key(0), end+1) {
+	a.addIdentity(key(0), end+1, testNow)
+	if !a.hasIdentity(key(0), end+1) {
 		t.Error("a renewed identity is not accepted")
 	}
 	if a.hasIdentity(key(maxAccepted), end) {
 		t.Error("there is room for one more")
 	}
 	later := testNow.Add(day + ReturnTime + time.Second)
-	if a.addIdentity(key(maxAccepted), later.Unix(), later); !a.hasIdentity(key(maxAccepted), later.Unix()) {
+	a.addIdentity(key(maxAccepted), later.Unix(), later)
+	if !a.hasIdentity(key(maxAccepted), later.Unix()) {
 		t.Error("there is no room when the others have ended")
 	}
 }

@@ -174,7 +174,8 @@ func TestEndedIssuerOfTheSameNameGivesNoRole(t *testing.T) {
 	forEachEnd(t, func(t *testing.T, f *endedFixture) {
 		f.end()
 		forged := *f.read(f.forge(testNow, RoleKeeper))
-		if forged.Name = "keeper-1"; f.trust.IsKeeper(&forged) {
+		forged.Name = "keeper-1"
+		if f.trust.IsKeeper(&forged) {
 			t.Error("keeper-1: got a keeper, want none, because its issuing key has ended")
 		}
 		// A replaced root key must not give the precedence of the root key, even to a real keeper.

@@ -82,7 +82,8 @@ func TestSuccessfulCallerIsExemptFromRateLimit(t *testing.T) {
 	for range 1000 {
 		l.runCheckIfAllowed(start, prefix("192.0.2.3/32"), callerKey{3}, pass)
 	}
-	if l.runCheckIfAllowed(start, here, good, fail); l.runCheckIfAllowed(start, here, good, pass) {
+	l.runCheckIfAllowed(start, here, good, fail)
+	if l.runCheckIfAllowed(start, here, good, pass) {
 		t.Error("the exemption outlived a failure")
 	}
 }

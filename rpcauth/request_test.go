@@ -16,7 +16,8 @@ func TestRequestOfAClientWithAWrongClockNamesTheClock(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = NewVerifier(c.trust).VerifyEvent(raw, now)
-		if want = "clock of the client is " + want; err == nil || !strings.Contains(err.Error(), want) {
+		want = "clock of the client is " + want
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

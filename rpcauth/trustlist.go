@@ -28,7 +28,8 @@ func setMark(id *[16]byte, mark pki.ListMark) {
 // TokenMark returns the mark of the trust list under which a token was issued. It is zero if the issuer knew no list.
 func TokenMark(id [16]byte) pki.ListMark {
 	mark, marked := pki.ListMark(id[markOffset:]), id
-	if setMark(&marked, mark); marked != id {
+	setMark(&marked, mark)
+	if marked != id {
 		return pki.ListMark{}
 	}
 	return mark

@@ -278,7 +278,8 @@ func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 		b.start()
 		time.Sleep(2 * events.MinPayloadEvictionAge)
 		got := b.observations.names()
-		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
+		slices.Sort(got)
+		if !slices.Equal(slices.Compact(got), want) {
 			t.Errorf("b got %d events, want %d", len(got), len(want))
 		}
 	})

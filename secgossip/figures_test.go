@@ -57,7 +57,8 @@ func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []
 		h, ear := c.host(fmt.Sprintf("n%d", i)), new(timingObserver)
 		h.settings = func(config *Config) { config.Observer = ear }
 		ears = append(ears, ear)
-		if h.start(); i == 0 {
+		h.start()
+		if i == 0 {
 			first = h
 			continue
 		}

@@ -308,7 +308,8 @@ func TestRestartsDoNotKeepAFailedHost(t *testing.T) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		for _, h := range []*host{a, b, d} {
 			h.settings = func(config *Config) { config.ReconnectTimeout = 10 * time.Minute }
-			if h.start(); h != a {
+			h.start()
+			if h != a {
 				h.join(a)
 			}
 		}
@@ -334,7 +335,8 @@ func TestHostThatLeftForGoodIsNotMissedAfterRestarts(t *testing.T) {
 		a, b, d, off := c.host("a"), c.host("b"), c.host("d"), c.host("off")
 		for _, h := range []*host{a, b, d, off} {
 			h.settings = func(config *Config) { config.TombstoneTimeout = 5 * time.Minute }
-			if h.start(); h != a {
+			h.start()
+			if h != a {
 				h.join(a)
 			}
 		}

@@ -299,7 +299,8 @@ func (c *cluster) meanDetectionTime(mortal *host, others []*host, meanwhile func
 		begin := time.Now()
 		for slices.ContainsFunc(others, func(h *host) bool { return h.node.members.Status(mortal.identity.Name) != status }) {
 			meanwhile()
-			if time.Sleep(100 * time.Millisecond); time.Since(begin) > 2*time.Minute {
+			time.Sleep(100 * time.Millisecond)
+			if time.Since(begin) > 2*time.Minute {
 				c.t.Fatalf("not everybody notices that %s is %s", mortal.name, status)
 			}
 		}

@@ -103,7 +103,8 @@ func (c *cluster) startHosts(size int) []*host {
 	var all []*host
 	for i := range size {
 		h := c.host(fmt.Sprintf("n%d", i)).start()
-		if all = append(all, h); i > 0 {
+		all = append(all, h)
+		if i > 0 {
 			h.join(all[0])
 		}
 	}
@@ -233,7 +234,8 @@ func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 			if i%2 == 0 {
 				h.setVersion(1)
 			}
-			if all = append(all, h.start()); i > 0 {
+			all = append(all, h.start())
+			if i > 0 {
 				h.join(all[0]) // n0 sends only unsigned reports about the others
 			}
 		}

@@ -32,7 +32,8 @@ func startFarCluster(c *cluster, size int) *farCluster {
 	var joining sync.WaitGroup
 	for i := 1; i < size; i++ {
 		h := f.startHost()
-		if joining.Go(func() { h.join(first) }); i%128 == 0 { // the first host limits its handshakes
+		joining.Go(func() { h.join(first) })
+		if i%128 == 0 { // the first host limits its handshakes
 			joining.Wait()
 		}
 	}
@@ -53,7 +54,8 @@ func (f *farCluster) startHost() *host {
 func (f *farCluster) timeUntilAll(isReady func(*host) bool) time.Duration {
 	begin := time.Now()
 	for left := slices.Clone(f.all); len(left) > 0; left = slices.DeleteFunc(left, isReady) {
-		if time.Sleep(10 * time.Millisecond); time.Since(begin) > time.Minute {
+		time.Sleep(10 * time.Millisecond)
+		if time.Since(begin) > time.Minute {
 			f.t.Fatalf("%d hosts are not ready after a minute, want none", len(left))
 		}
 	}

@@ -52,7 +52,8 @@ func oddValues(value any) (all []any) {
 	case map[any]any:
 		with := func(key, odd any) any {
 			next := maps.Clone(v)
-			if next[key] = odd; odd == nil {
+			next[key] = odd
+			if odd == nil {
 				delete(next, key)
 			}
 			return next
@@ -136,7 +137,8 @@ func inEachTrustState(t *testing.T, story func(c *cluster, a, b, d *host)) {
 							must(config.Trust.AddTrustList(list))(t)
 						}
 					}
-					if h.start(); h != a {
+					h.start()
+					if h != a {
 						h.join(a)
 					}
 				}

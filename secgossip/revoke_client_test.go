@@ -97,7 +97,8 @@ func TestStoredRevocationsAreAppliedBeforeTheNodeRuns(t *testing.T) {
 		a.settings = func(config *Config) {
 			config.ApplyRevocations = func(signed [][]byte) error { items.Store(int64(len(signed))); return nil }
 		}
-		if a.start(); items.Load() != 2 {
+		a.start()
+		if items.Load() != 2 {
 			t.Errorf("%d items were applied when New returned, want a revocation and its credential", items.Load())
 		}
 	})

@@ -429,7 +429,8 @@ func TestIssuerOfALostKeeperEndsWithATrustList(t *testing.T) {
 		if a.isRevoked(x) {
 			t.Error("a accepts the eviction of x by the lost keeper")
 		}
-		if replaced.revoke(VerbEvict, "x"); !a.isRevoked(x) {
+		replaced.revoke(VerbEvict, "x")
+		if !a.isRevoked(x) {
 			t.Errorf("the new keeper k cannot evict x: a sees %s", a.statuses())
 		}
 	})

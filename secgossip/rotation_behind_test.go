@@ -22,7 +22,8 @@ func TestRotationOfAKeeperThatIsBehindMakesANewKey(t *testing.T) {
 				c.net.SetDelay(20*time.Millisecond, 30*time.Millisecond)
 				for _, h := range all {
 					h.settings = func(config *Config) { config.Profile = ProfileInternet }
-					if h.start(); h != a {
+					h.start()
+					if h != a {
 						h.join(a)
 					}
 				}

@@ -115,7 +115,8 @@ func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 		var all []*host
 		for i := range size {
 			h := c.host(fmt.Sprintf("n%02d", i)).start()
-			if all = append(all, h); i > 0 {
+			all = append(all, h)
+			if i > 0 {
 				h.join(all[0])
 			}
 			answerQueries(answerWithName, h)
@@ -242,7 +243,8 @@ func TestRotationWithAContestedNumberBeginsAgain(t *testing.T) {
 		a, k, _ := c.startWithSecondKeeper()
 		rival, using := c.announce(k, 2, time.Now().Add(time.Hour)), 0
 		result := must(a.node.Rotate(t.Context(), func(p Progress) {
-			if learn(a, rival.install); p.Node == "d" && p.Step == StepUsing {
+			learn(a, rival.install)
+			if p.Node == "d" && p.Step == StepUsing {
 				using++
 			}
 		}))(t)

@@ -105,7 +105,8 @@ func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 			stay &^= e.subjects
 		}
 	}
-	if stay &^= ended; stay&at.id == 0 || !w.knowsRoot(at) || len(w.lists) == pki.MaxTrustLists {
+	stay &^= ended
+	if stay&at.id == 0 || !w.knowsRoot(at) || len(w.lists) == pki.MaxTrustLists {
 		return
 	}
 	time.Sleep(time.Second) // equal lists of one second would be the same list
@@ -212,7 +213,8 @@ func (w *theftWorld) makeNewKeeper(at *actor) {
 // show shows a node of the attacker to a host. A keeper that accepts the node also renews it.
 func (w *theftWorld) show(at, a *actor) {
 	credential := w.verifyAt(at, a)
-	if w.isAcceptedBy(at, a); credential != nil && at.issuer != nil {
+	w.isAcceptedBy(at, a)
+	if credential != nil && at.issuer != nil {
 		w.renew(at, at.trust(), a, must(at.trust().ReadVerified(credential))(w.t))
 	}
 }
@@ -381,7 +383,8 @@ func (w *theftWorld) evictL(at, keeper *actor, hasKey bool) {
 	}
 	time.Sleep(2 * time.Second) // certificates have whole seconds
 	eviction := wire.Revocation{Verb: wire.VerbEvict, Subject: wire.Subject{Name: "l"}, IssuedBefore: time.Now()}
-	if w.keyEvictedAt = (time.Time{}); hasKey {
+	w.keyEvictedAt = (time.Time{})
+	if hasKey {
 		eviction.Key, w.keyEvictedAt = [32]byte(l.publicKey()), time.Now()
 	}
 	at.host.node.revocations.Learn(w.signRevocationBy(keeper, keeper.credentials[len(keeper.credentials)-1], eviction))

@@ -325,7 +325,8 @@ func newTheftWorld(c *cluster) *theftWorld {
 	c.net.SetLossRate(1)
 	for i, name := range actorNames {
 		a := &actor{id: 1 << i, name: pki.Name(name)}
-		if w.actors[i] = a; a.id&oldActors != 0 {
+		w.actors[i] = a
+		if a.id&oldActors != 0 {
 			a.host = c.host(name)
 			a.key = a.host.identity.Signing.(*keyring.SigningKey)
 		} else {

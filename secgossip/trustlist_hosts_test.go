@@ -155,7 +155,8 @@ func (s *theft) wantNoBanByX() {
 	ban := evictionOf(s.a, 0)
 	ban.Verb, ban.IssuedBefore = wire.VerbBan, wire.Forever
 	for _, h := range []*host{s.b, s.y} {
-		if h.node.revocations.Learn(s.signRevocation(s.x, ban)); h.isRevoked(s.a) {
+		h.node.revocations.Learn(s.signRevocation(s.x, ban))
+		if h.isRevoked(s.a) {
 			s.t.Errorf("%s accepts a ban of keeper a by x, want no ban", h.name)
 		}
 	}

@@ -106,7 +106,8 @@ func TestUnreachableKeeperDelaysNoValueOfAnotherKeeper(t *testing.T) {
 		alice := c.client("alice", "event:*")
 		alice.setValue(a, "deploy", "v1")
 		begin := time.Now()
-		if alice.setValue(a, "deploy", "v2"); time.Since(begin) > 1500*time.Millisecond {
+		alice.setValue(a, "deploy", "v2")
+		if time.Since(begin) > 1500*time.Millisecond {
 			t.Errorf("set took %v, want at most 1.5s", time.Since(begin))
 		}
 		k.awaitCurrentValue("v2", 20*time.Second)
@@ -182,7 +183,8 @@ func TestValueSurvivesTheKeeperAsSoonAsSetReturns(t *testing.T) {
 			b := c.host("b").start().join(a)
 			alice.setValue(a, "deploy", "v1")
 			c.settle()
-			if c.net.SetDelay(roundTrip/2, roundTrip/2); isPushLost {
+			c.net.SetDelay(roundTrip/2, roundTrip/2)
+			if isPushLost {
 				c.net.SetLossRate(1)
 			}
 			begin := time.Now()

@@ -94,10 +94,12 @@ func TestStoredValuesAreNotCurrentUntilTheyAreCompared(t *testing.T) {
 		c.isolate(b)
 		b.start()
 		c.wantValues("after a restart", "deploy=v1", b)
-		if time.Sleep(values.StartWait - time.Second); b.node.HasCurrentValues() {
+		time.Sleep(values.StartWait - time.Second)
+		if b.node.HasCurrentValues() {
 			t.Error("the values of a host that reaches no member are current before the end of the wait")
 		}
-		if time.Sleep(2 * time.Second); !b.node.HasCurrentValues() {
+		time.Sleep(2 * time.Second)
+		if !b.node.HasCurrentValues() {
 			t.Error("the values are not current after the end of the wait")
 		}
 	})

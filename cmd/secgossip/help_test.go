@@ -23,7 +23,8 @@ func TestEveryHelpFileAppearsInHelpAndManualPage(t *testing.T) {
 		words := strings.Fields(path)[1:]
 		for _, args := range [][]string{append([]string{"help"}, words...), append(words, "--help")} {
 			var stdout, stderr bytes.Buffer
-			if run(args, strings.NewReader(""), &stdout, &stderr); !strings.HasPrefix(stdout.String(), text) {
+			run(args, strings.NewReader(""), &stdout, &stderr)
+			if !strings.HasPrefix(stdout.String(), text) {
 				t.Errorf("%q prints\n%s\nwant it to begin with\n%s", args, &stdout, text)
 			}
 		}

@@ -328,7 +328,8 @@ func lookUp(ts *testscript.TestScript, path string) any {
 		case []any:
 			i, err := strconv.Atoi(step)
 			ts.Check(err)
-			if value = nil; i < len(v) {
+			value = nil
+			if i < len(v) {
 				value = v[i]
 			}
 		default:

@@ -38,7 +38,8 @@ func normalizeFlags(e *cli.Env, root *cobra.Command, args []string) (out []strin
 		}
 		if !isLongFlag(arg) {
 			out = append(out, arg)
-			if cmd = cli.Subcommand(cmd, arg); cmd == nil {
+			cmd = cli.Subcommand(cmd, arg)
+			if cmd == nil {
 				return append(out, args...) // leave the rest unchanged, because it may contain a payload
 			}
 			continue

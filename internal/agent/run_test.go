@@ -45,7 +45,8 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 			buffer := make([]byte, 4096)
 			for {
 				n, err := reader.Read(buffer)
-				if text.Write(buffer[:n]); bytes.Contains(text.Bytes(), []byte(want)) {
+				text.Write(buffer[:n])
+				if bytes.Contains(text.Bytes(), []byte(want)) {
 					signals <- syscall.SIGTERM
 					_, _ = io.Copy(io.Discard, reader)
 					return

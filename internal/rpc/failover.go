@@ -148,7 +148,8 @@ func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState)
 			return nil, connect.NewError(connect.CodeCanceled, ctx.Err().Error()).WithCause(ctx.Err())
 		}
 		for i, a := range f.agents {
-			if reasons[i] = probes[i].result(); reasons[i] == nil || isLastResort(reasons[i]) {
+			reasons[i] = probes[i].result()
+			if reasons[i] == nil || isLastResort(reasons[i]) {
 				_, err := a.Verify()
 				reasons[i] = cmp.Or(err, checkAgent(a), reasons[i])
 			}
@@ -217,7 +218,8 @@ func (f *Failover) startProbes(checkAgent func(*agentState) error) (current *age
 
 func (f *Failover) startProbeLocked(a *agentState) {
 	p := &probe{startedAt: time.Now(), doneCh: make(chan struct{})}
-	if a.probe = p; f.ctx.Err() != nil {
+	a.probe = p
+	if f.ctx.Err() != nil {
 		p.err = ErrClosed
 		close(p.doneCh)
 		return
@@ -274,7 +276,8 @@ func awaitProbes(ctx context.Context, probes []*probe) {
 func (f *Failover) noteChoice(chosen *agentState, reasons []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.current, f.latest = chosen, f.agents[decisiveIndex(reasons)]; chosen != nil {
+	f.current, f.latest = chosen, f.agents[decisiveIndex(reasons)]
+	if chosen != nil {
 		f.latest, chosen.isReported = chosen, false
 	}
 	for i, reason := range reasons {

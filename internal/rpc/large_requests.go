@@ -77,7 +77,8 @@ func (l *largeRequestLimiter) retainClient(client clientKey) *clientSlots {
 func (l *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if own.users--; own.users == 0 {
+	own.users--
+	if own.users == 0 {
 		delete(l.byClient, client)
 	}
 }

@@ -77,7 +77,8 @@ func (t redialTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (t redialTransport) sendOnce(r *http.Request, isEarly bool) (_ *http.Response, isAccepted bool, _ error) {
 	var conn *peekConn
 	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		if conn = got.Conn.(*tls.Conn).NetConn().(*peekConn); !isEarly {
+		conn = got.Conn.(*tls.Conn).NetConn().(*peekConn)
+		if !isEarly {
 			conn.awaitAcceptance(r.Context()) // an early call may have opened this connection
 		}
 	}})

@@ -111,7 +111,8 @@ func (b *largeBody) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if !b.hasSlot {
-		if b.hasSlot = b.limiter.acquire(b.client, b.timeout); !b.hasSlot {
+		b.hasSlot = b.limiter.acquire(b.client, b.timeout)
+		if !b.hasSlot {
 			return 0, connect.NewError(connect.CodeResourceExhausted, "too many large requests at once; try again")
 		}
 	}

@@ -149,7 +149,8 @@ func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 	}
 	over, stop := context.WithCancel(t.Context())
 	stop()
-	if c.Watch(over); !strings.Contains(log.String(), "cannot remove the cgroup") {
+	c.Watch(over)
+	if !strings.Contains(log.String(), "cannot remove the cgroup") {
 		t.Errorf("the remaining cgroup is not logged: %q", log.String())
 	}
 	if err := os.Remove(second); err != nil {

@@ -89,7 +89,8 @@ func New(config Config) (*Confinement, error) {
 	report(err)
 	c.isolation = bestIsolation(c.account)
 	err = confine.CheckSeccompSupport()
-	if c.filterCalls = err == nil; !config.IsReduced {
+	c.filterCalls = err == nil
+	if !config.IsReduced {
 		report(err)
 	}
 	c.landlock = confine.LandlockABI()

@@ -48,7 +48,8 @@ func appendValue(data []byte, v reflect.Value) []byte {
 // decodeValue reverses encodeValue. target points to a zero value.
 func decodeValue(data []byte, target any) error {
 	d := decoder{data: data}
-	if d.readValue(reflect.ValueOf(target).Elem()); d.isMalformed || len(d.data) > 0 {
+	d.readValue(reflect.ValueOf(target).Elem())
+	if d.isMalformed || len(d.data) > 0 {
 		return errEncoding
 	}
 	return nil

@@ -331,7 +331,8 @@ func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), a
 	if err != nil {
 		t.Fatal(err)
 	}
-	if take(c); c.landlock > confine.LandlockABI() {
+	take(c)
+	if c.landlock > confine.LandlockABI() {
 		missing.Skipf(t, "this kernel has Landlock ABI %d", confine.LandlockABI())
 	}
 	layers, err := c.SelfTest()

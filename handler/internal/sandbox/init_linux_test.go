@@ -13,7 +13,8 @@ import (
 // These include the control socket, which reports the end of the run to the agent.
 func TestProgramCannotInspectProcessOne(t *testing.T) {
 	fixture.SkipIfShort(t)
-	if needConfinement(t); hostIsolation() == noIsolation {
+	needConfinement(t)
+	if hostIsolation() == noIsolation {
 		missing.Skipf(t, "needs namespaces: without them the shim becomes the program")
 	}
 	for name, text := range map[string]string{
@@ -43,7 +44,8 @@ func TestProgramCannotInspectProcessOne(t *testing.T) {
 
 // Orphans become children of process 1, which reaps them when they exit.
 func TestOrphansAreReapedWhileTheProgramRuns(t *testing.T) {
-	if needConfinement(t); hostIsolation() == noIsolation {
+	needConfinement(t)
+	if hostIsolation() == noIsolation {
 		missing.Skipf(t, "needs namespaces: elsewhere orphans are the host's")
 	}
 	text := `for i in 1 2 3 4 5; do (sleep 0 & ); done

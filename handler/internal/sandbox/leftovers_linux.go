@@ -58,7 +58,8 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 		}
 		line, _ := os.ReadFile("/proc/" + strconv.Itoa(p.pid) + "/cmdline")
 		name, _, _ := strings.Cut(string(line), "\x00")
-		if names = append(names, truncateName(filepath.Base(name))); len(names) == maxLeftoverNames {
+		names = append(names, truncateName(filepath.Base(name)))
+		if len(names) == maxLeftoverNames {
 			break
 		}
 	}

@@ -28,7 +28,8 @@ func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 		for _, isolated := range []bool{true, false} {
 			c := newConfinement(t, Config{Program: script(t, row.text)})
 			if !isolated {
-				if c.isolation = noIsolation; name == "job with a session" {
+				c.isolation = noIsolation
+				if name == "job with a session" {
 					continue // without namespaces, only an open output pipe would reveal the job
 				}
 			}

@@ -13,7 +13,8 @@ import (
 func TestNonDumpableAgentCanCreateNamespaces(t *testing.T) {
 	needOrdinaryUser(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
-	if selfTestLayers(t, c); c.isolation == noIsolation {
+	selfTestLayers(t, c)
+	if c.isolation == noIsolation {
 		missing.Skipf(t, "this user gets no namespaces: %v", c.isolationProblem)
 	}
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
@@ -21,7 +22,8 @@ func TestNonDumpableAgentCanCreateNamespaces(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) }) // later tests read their own /proc files
 	c = newConfinement(t, Config{Program: script(t, "exit 0")})
-	if selfTestLayers(t, c); c.isolation == noIsolation {
+	selfTestLayers(t, c)
+	if c.isolation == noIsolation {
 		t.Errorf("it gives none: %v", c.isolationProblem)
 	}
 }

@@ -83,7 +83,8 @@ func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
 		}
 	}
 	var c outputCollector
-	if c.Write([]byte("x")); c.wholeOutput != nil {
+	c.Write([]byte("x"))
+	if c.wholeOutput != nil {
 		t.Error("the whole output is kept although maxWhole is 0")
 	}
 }

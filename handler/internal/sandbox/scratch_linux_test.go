@@ -195,10 +195,12 @@ func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 		giveToHandlerUser(t, foreign)
 		stay = append(stay, foreign)
 	}
-	if c.sweep(sweepAge); !fileExists(left) {
+	c.sweep(sweepAge)
+	if !fileExists(left) {
 		t.Error("one that was made just now is gone: its agent may not have locked it yet")
 	}
-	if c.sweep(0); fileExists(left) {
+	c.sweep(0)
+	if fileExists(left) {
 		t.Error("the scratch directory of a killed agent still exists")
 	}
 	for _, path := range stay {

@@ -179,7 +179,8 @@ type exitReport struct {
 func parseStatus(status string) (ready bool, end *exitReport, problem string) {
 	problem, ready = strings.CutPrefix(status, readyMark)
 	if text, ended := strings.CutPrefix(problem, endedMark); ready && ended {
-		if end = new(exitReport); decodeValue([]byte(text), end) == nil {
+		end = new(exitReport)
+		if decodeValue([]byte(text), end) == nil {
 			return ready, end, ""
 		}
 	}

@@ -61,7 +61,8 @@ func openTrustedPath(path string, agentUID int) (pathHandle, error) {
 		if err != nil {
 			return pathHandle{}, err
 		}
-		if links++; links > maxLinks {
+		links++
+		if links > maxLinks {
 			return pathHandle{}, fmt.Errorf("%q: too many symlinks", path)
 		}
 		if filepath.IsAbs(target) {

@@ -98,7 +98,8 @@ func resolveRootOwnedLinks(path string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("writable path: %w", err)
 		}
-		if links++; links > maxLinks {
+		links++
+		if links > maxLinks {
 			return "", fmt.Errorf("writable path %q: too many symlinks", path)
 		}
 		if filepath.IsAbs(target) {

@@ -46,7 +46,8 @@ func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 			count += records
 		}
 		for int(l.size) < before {
-			if add(5000); l.Flush() != nil {
+			add(5000)
+			if l.Flush() != nil {
 				t.Fatal("the disk is full too soon")
 			}
 		}

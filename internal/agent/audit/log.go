@@ -236,7 +236,8 @@ func (l *Log) markWritten(records, size int, head Head) {
 	l.size += int64(size)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.queue, l.head = l.queue[records:], head; len(l.queue) == 0 {
+	l.queue, l.head = l.queue[records:], head
+	if len(l.queue) == 0 {
 		l.queue = nil // release the written records
 	}
 }

@@ -43,7 +43,8 @@ func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 				here = append(here, *r.Witness)
 			}
 		}
-		if heads = append(here, heads...); len(heads) >= maxHeads {
+		heads = append(here, heads...)
+		if len(heads) >= maxHeads {
 			return heads[len(heads)-maxHeads:], nil
 		}
 	}

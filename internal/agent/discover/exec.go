@@ -78,11 +78,13 @@ func ParseAddresses(output []byte) ([]string, error) {
 	for lines.Scan() {
 		number++
 		text, _, _ := strings.Cut(lines.Text(), "#")
-		if text = strings.TrimSpace(text); text == "" || slices.Contains(addresses, text) {
+		text = strings.TrimSpace(text)
+		if text == "" || slices.Contains(addresses, text) {
 			continue
 		}
 		if !isAddress(text) {
-			if bad++; first == nil {
+			bad++
+			if first == nil {
 				first = fmt.Errorf("line %d: %.64q: want HOST or HOST:PORT", number, text)
 			}
 			continue

@@ -31,7 +31,8 @@ func (t *Tracker) advanceCases(ctx context.Context) error {
 		}
 	}
 	hasNoLiveKeeper := func(c *openCase) bool { return len(withoutNames(c.Keepers, live)) == len(c.Keepers) }
-	if cases = slices.DeleteFunc(cases, hasNoLiveKeeper); len(cases) == 0 {
+	cases = slices.DeleteFunc(cases, hasNoLiveKeeper)
+	if len(cases) == 0 {
 		return nil
 	}
 	all, silent, err := t.config.Fetch(ctx)
@@ -49,7 +50,8 @@ func (t *Tracker) advanceCases(ctx context.Context) error {
 func (t *Tracker) advanceCase(ctx context.Context, c *openCase, all enrollments.List, answered []string) (err error) {
 	stolen, doubtful := c.classify(all)
 	keepers, confirmed := withoutNames(c.Keepers, answered), c.Confirmed
-	if stolen = t.filterUsable(stolen.Merge()); len(stolen) > 0 {
+	stolen = t.filterUsable(stolen.Merge())
+	if len(stolen) > 0 {
 		var revoked secgossip.Revoked
 		revoked, err = t.config.Node.RevokeAll(ctx, BuildRequests(stolen, t.filterUsable(all), c.Reason, time.Now()))
 		// Any keeper may have served these identities, so the case begins again.

@@ -155,7 +155,8 @@ func TestFullPoolRefusesCallsAndDelaysNoMessage(t *testing.T) {
 			t.Errorf("second call: got %v, want the refusal of the pool", err)
 		}
 		requireNoError(t, network.Send(new(ExitStatus)))
-		if <-served; !hasCallEnded {
+		<-served
+		if !hasCallEnded {
 			t.Error("Serve has returned before the call in the background, want it to wait")
 		}
 	})

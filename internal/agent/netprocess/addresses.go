@@ -154,7 +154,8 @@ func (l *deferredListener) openListener() net.Listener {
 	}
 	if l.listener == nil {
 		inner, err := l.listen()
-		if l.reportResult(err); err != nil {
+		l.reportResult(err)
+		if err != nil {
 			return nil
 		}
 		l.listener = inner

@@ -138,7 +138,8 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	check(t, err)
 	conn.Close()
 	check(t, <-accepted)
-	if problems = problemTexts(a.problems.listActive()); len(problems) != 0 {
+	problems = problemTexts(a.problems.listActive())
+	if len(problems) != 0 {
 		t.Errorf("status still shows %q", problems)
 	}
 	check(t, listener.Close())

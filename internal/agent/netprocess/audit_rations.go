@@ -45,7 +45,10 @@ func (a *auditor) flushRations() {
 			r.latest.Count = r.omitted
 			r.latest.Detail += fmt.Sprintf(", the last of %d refusals and renewals", r.omitted)
 			summaries, r.omitted = append(summaries, r.latest), 0
-		} else if r.used--; r.used == 0 {
+			continue
+		}
+		r.used--
+		if r.used == 0 {
 			delete(a.rations, name)
 		}
 	}

@@ -13,7 +13,8 @@ func TestStartingAgentReportsNoClientAsUnauthenticated(t *testing.T) {
 	for _, want := range []int{http.StatusServiceUnavailable, http.StatusUnauthorized} {
 		answer, call := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
 		call.Header.Set("Content-Type", "application/json")
-		if dispatcher.refuseCall(answer, call, rpcauth.Unauthenticated, ""); answer.Code != want {
+		dispatcher.refuseCall(answer, call, rpcauth.Unauthenticated, "")
+		if answer.Code != want {
 			t.Errorf("got status %d, want %d", answer.Code, want)
 		}
 		dispatcher.setHandler(http.NotFoundHandler())

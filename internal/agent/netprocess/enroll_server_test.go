@@ -45,14 +45,17 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 		a.warnInvitationReused("web-2", second, revocations)
 		time.Sleep(23 * time.Hour)
 		a.warnInvitationReused("web-2", second, revocations)
-		if time.Sleep(23 * time.Hour); !warned() {
+		time.Sleep(23 * time.Hour)
+		if !warned() {
 			t.Error("the second warning ended with the first")
 		}
-		if time.Sleep(time.Hour); warned() {
+		time.Sleep(time.Hour)
+		if warned() {
 			t.Error("there is a warning after a day")
 		}
 		a.warnInvitationReused("web-2", second, revocations)
-		if revoked = append(revoked, secgossip.Revocation{Name: "web-2", Issued: time.Now()}); warned() {
+		revoked = append(revoked, secgossip.Revocation{Name: "web-2", Issued: time.Now()})
+		if warned() {
 			t.Error("there is a warning after the eviction")
 		}
 	})

@@ -189,7 +189,8 @@ func (p *process) retryJoin() error {
 				"are those agents running, and reachable by UDP and TCP? without --retry-max the agent keeps trying")
 		}
 		var pause time.Duration
-		if pause, counts = attempts.nextPause(time.Now()); !retry.Sleep(p.ctx, pause) {
+		pause, counts = attempts.nextPause(time.Now())
+		if !retry.Sleep(p.ctx, pause) {
 			return nil
 		}
 	}

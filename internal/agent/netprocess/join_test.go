@@ -29,7 +29,8 @@ func TestTheFirstTriesToJoinAreSooner(t *testing.T) {
 			if counts {
 				break
 			}
-			if early++; early == 1 && pause > time.Second {
+			early++
+			if early == 1 && pause > time.Second {
 				t.Errorf("the second try comes after %v", pause)
 			}
 		}

@@ -46,7 +46,8 @@ func (p *process) discoverNeighbours() {
 		if local.announceReminder.IsDue(err, time.Now()) {
 			p.logger.Error("cannot announce this node by mDNS yet", "error", err)
 		}
-		if pause = mdnsQueryInterval; neighbours.Iface == nil && p.settings.MDNSIface != "" {
+		pause = mdnsQueryInterval
+		if neighbours.Iface == nil && p.settings.MDNSIface != "" {
 			pause = ifaceRetryInterval
 			continue
 		}

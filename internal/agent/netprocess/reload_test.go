@@ -76,7 +76,8 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	_, err = a.reconfigure(&link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential})
 	check(t, err)
 	own, err := a.identity.Identity.Certificate()
-	if check(t, err); !bytes.Equal(a.credential.Load().Raw, renewed.Credential) || !bytes.Equal(own.Certificate[0], renewed.Chain[0]) {
+	check(t, err)
+	if !bytes.Equal(a.credential.Load().Raw, renewed.Credential) || !bytes.Equal(own.Certificate[0], renewed.Chain[0]) {
 		t.Error("the reload has brought back the former certificate")
 	}
 	free()

@@ -122,7 +122,8 @@ func (s *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) 
 	current := make(map[[sha256.Size]byte]bool)
 	for pair := range slices.Chunk(revocations, 2) {
 		digest := sha256.Sum256(pair[0])
-		if current[digest] = true; !s.sentRevocations[digest] {
+		current[digest] = true
+		if !s.sentRevocations[digest] {
 			newRevocations = append(newRevocations, &link.Revocation{Statement: pair[0], Credential: pair[1]})
 		}
 	}

@@ -39,7 +39,8 @@ func TestRevocationsCountAsAppliedOnlyAfterTheRunnerAnswers(t *testing.T) {
 		close(release)
 		check(t, r.applyRevocations(signed))
 		before := calls
-		if check(t, r.applyRevocations(signed)); calls != before {
+		check(t, r.applyRevocations(signed))
+		if calls != before {
 			t.Errorf("the runner got %d further calls without news, want 0", calls-before)
 		}
 	})

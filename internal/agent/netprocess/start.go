@@ -217,7 +217,8 @@ func (p *process) loadHome(home homedir.Home) error {
 	p.identity, err = home.LoadNodeAndConfine(p.stateDir, p.settings.Unlock,
 		p.settings.Keyring == settings.KeyringMemory, func() error {
 			// Unix sockets must be created while the process may still write to their folders.
-			if listening = p.listenMetrics(p.options); listening != nil {
+			listening = p.listenMetrics(p.options)
+			if listening != nil {
 				return listening
 			}
 			p.listenHostSocket()

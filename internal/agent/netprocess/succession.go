@@ -73,7 +73,8 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 	if err != nil {
 		// Do not report the first failure. The issuer certificate that the new root key has signed may not
 		// have arrived yet.
-		if p.identityStore.failures++; p.identityStore.failures > 1 && ctx.Err() == nil {
+		p.identityStore.failures++
+		if p.identityStore.failures > 1 && ctx.Err() == nil {
 			found := problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err))
 			if trust.IsRootReplaced() && p.mayHaveIssuer() && isForeignTo(bundle, certificate) {
 				found = problem.RootMissed.New(p.identity.Identity.Name)

@@ -36,7 +36,8 @@ func (p *process) forwardValues() {
 	for hadValues := false; ; {
 		// Read IsCurrent before the values, so that outdated values are never marked as current.
 		values := &link.Values{IsCurrent: p.node.HasCurrentValues()}
-		if values.Items = p.node.SignedValues(); hadValues || len(values.Items) > 0 {
+		values.Items = p.node.SignedValues()
+		if hadValues || len(values.Items) > 0 {
 			p.addValueRequests(values)
 			err := p.runner.sendTrust() // the runner needs it to verify the values
 			if err == nil {

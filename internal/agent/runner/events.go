@@ -76,7 +76,8 @@ func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 			}
 		}
 	}
-	if m.All = m.All || len(m.Names) > maxFilterNames; m.All {
+	m.All = m.All || len(m.Names) > maxFilterNames
+	if m.All {
 		m.Names = nil
 	}
 	return l.Send(m)

@@ -25,7 +25,8 @@ func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 			number uint64
 			want   []uint64
 		}{{7, nil}, {8, []uint64{8}}, {7, []uint64{8}}, {7, []uint64{8, 7}}} {
-			if p.noteHandlersBegun(test.number); !slices.Equal(p.numbers, test.want) {
+			p.noteHandlersBegun(test.number)
+			if !slices.Equal(p.numbers, test.want) {
 				t.Errorf("%d: %d have begun, want %d", i, p.numbers, test.want)
 			}
 		}
@@ -62,7 +63,8 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 				}
 				known[one.Event] = true
 			}
-			if begun += len(m.BegunEvents); len(known) < begun {
+			begun += len(m.BegunEvents)
+			if len(known) < begun {
 				t.Fatalf("%d events have begun, and the outcomes of %d are known", begun, len(known))
 			}
 		}

@@ -80,7 +80,8 @@ func (r *Runner) updateFolder(l *link.Link) error {
 	for range maxFolderStableChecks {
 		time.Sleep(folderStableTime)
 		before := files
-		if files = settings.ListFolder(r.home); slices.Equal(files, before) {
+		files = settings.ListFolder(r.home)
+		if slices.Equal(files, before) {
 			return r.applyFolderHandlers(l, files)
 		}
 	}

@@ -138,7 +138,8 @@ func (o *eventOrder) storeLatestLocked(name string, e latestEvents) {
 	if o.latestByName == nil {
 		o.latestByName = make(map[string]latestEvents)
 	}
-	if o.latestByName[name] = e; len(o.latestByName) > maxOrderEntries {
+	o.latestByName[name] = e
+	if len(o.latestByName) > maxOrderEntries {
 		oldest := name
 		for other, latest := range o.latestByName {
 			if latest.byLTime.ltime < o.latestByName[oldest].byLTime.ltime {

@@ -182,7 +182,8 @@ func TestReplacedEventIsSkippedAlsoIfItIsDeliveredAgainAlone(t *testing.T) {
 	skipped := eventNumber(1)
 	skipped.Name = replaced.Name
 	p.changeOutcome(skipped, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
-	if p, _ = restartProgress(t, path); !p.mustSkip(replaced, sequence.Position{}, false, now) {
+	p, _ = restartProgress(t, path)
+	if !p.mustSkip(replaced, sequence.Position{}, false, now) {
 		t.Error("after a restart the replaced event runs, want a skip")
 	}
 }
@@ -194,7 +195,8 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	p.noteDispatched(eventNumber(1), 1)
 	runDeploy(t, p, deployAt(2, now, true))
 
-	if p, _ = restartProgress(t, path); p.mustSkip(first, sequence.Position{}, false, now) {
+	p, _ = restartProgress(t, path)
+	if p.mustSkip(first, sequence.Position{}, false, now) {
 		t.Error("the event is skipped, want a run")
 	}
 }

@@ -152,7 +152,8 @@ func (p *progress) sendReport() {
 	l := p.link()
 	p.mu.Lock()
 	outcomes, begun := p.changedOutcomes, p.numbers
-	if p.isScheduled = false; l != nil {
+	p.isScheduled = false
+	if l != nil {
 		p.changedOutcomes, p.outcomeIndex, p.numbers = nil, nil, nil
 	}
 	p.mu.Unlock()
@@ -177,7 +178,8 @@ func (p *progress) postponeBegun(numbers []uint64) {
 func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err error) {
 	for err == nil && len(outcomes)+len(begun) > 0 {
 		m := &link.Progress{Outcomes: outcomes[:min(len(outcomes), link.MaxList)]}
-		if outcomes = outcomes[len(m.Outcomes):]; len(outcomes) == 0 {
+		outcomes = outcomes[len(m.Outcomes):]
+		if len(outcomes) == 0 {
 			m.BegunEvents = begun[:min(len(begun), link.MaxList)]
 			begun = begun[len(m.BegunEvents):]
 		}
@@ -217,7 +219,8 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
 	interrupted := p.interruptions[id]
 	taken := min(handlers, interrupted.handlers)
-	if interrupted.handlers -= taken; interrupted.handlers > 0 {
+	interrupted.handlers -= taken
+	if interrupted.handlers > 0 {
 		p.interruptions[id] = interrupted
 	} else {
 		delete(p.interruptions, id)

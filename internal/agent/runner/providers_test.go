@@ -43,7 +43,8 @@ func TestProviderRunsAreRateLimited(t *testing.T) {
 			}
 			time.Sleep(providerPause / 100)
 		}
-		if p.discoverAddressesLocked(t.Context(), nil); *runs != 2 {
+		p.discoverAddressesLocked(t.Context(), nil)
+		if *runs != 2 {
 			t.Errorf("it was run %d times, want twice", *runs)
 		}
 	})
@@ -67,15 +68,18 @@ func TestProviderFailureIsLoggedOncePerChange(t *testing.T) {
 		result = handler.Result{ExitCode: -1, Err: handler.ErrTimeout}
 		ask()
 		result = resultWithOutput("web-1\nhttp://web-2\n")
-		if ask(); len(found.Addresses) != 1 || found.Failures != 15 {
+		ask()
+		if len(found.Addresses) != 1 || found.Failures != 15 {
 			t.Errorf("got %+v, want the good address and a failure for the other", found)
 		}
 		result = resultWithOutput("web-1\n")
-		if ask(); found.Problem != "" || found.Failures != 15 || found.Runs != 20 {
+		ask()
+		if found.Problem != "" || found.Failures != 15 || found.Runs != 20 {
 			t.Errorf("got %+v", found)
 		}
 		result = handler.Result{Started: true, Stdout: handler.Output{Head: []byte("web-1\nweb"), Omitted: 1}}
-		if ask(); len(found.Addresses) > 0 {
+		ask()
+		if len(found.Addresses) > 0 {
 			t.Errorf("got %+v of an output that is cut off", found)
 		}
 		text := log.String()

@@ -89,7 +89,8 @@ func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 			t.Errorf("got %v, want that the agent is still starting", err)
 		}
 		check(t, h.Send(new(link.ReadyNotice)))
-		if synctest.Wait(); phases.Load() != 2 {
+		synctest.Wait()
+		if phases.Load() != 2 {
 			t.Errorf("got %d phases of a reload after the start, want 2", phases.Load())
 		}
 		if _, err := callRunner(t, h, new(link.ReloadRequest)); err == nil || !strings.Contains(err.Error(), link.ErrNoReply.Error()) {

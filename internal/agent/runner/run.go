@@ -205,7 +205,8 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				continue
 			}
 			r.handlers.Stopping()
-			if stops++; overdue == nil {
+			stops++
+			if overdue == nil {
 				overdue = time.After(exitTimeout)
 			}
 			name, leave := r.leavesOnSignal(s)

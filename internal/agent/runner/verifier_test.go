@@ -224,11 +224,13 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 		t.Errorf("%d events are remembered, want 1", len(j.acceptedEvents))
 	}
 	now = now.Add(pruneInterval)
-	if j.pruneIfDue(); len(j.acceptedEvents) != 1 {
+	j.pruneIfDue()
+	if len(j.acceptedEvents) != 1 {
 		t.Errorf("%d events are remembered while one is valid", len(j.acceptedEvents))
 	}
 	now = now.Add(rpcauth.MaxEventLife + pki.Tolerance)
-	if j.pruneIfDue(); len(j.acceptedEvents) > 0 {
+	j.pruneIfDue()
+	if len(j.acceptedEvents) > 0 {
 		t.Errorf("%d events are remembered when all have expired", len(j.acceptedEvents))
 	}
 }

@@ -36,7 +36,8 @@ func (s *service) checkRevocation(
 		// A keeper that answers now has applied the revocations, so it enrolls no further guest for these identities.
 		s.askKeepersForEnrollments(r, fetch)
 		own := s.findSurvivors(r)
-		if survivors = slices.Concat(own, r.findSurvivingGuests()); len(survivors) == 0 || refusal != nil {
+		survivors = slices.Concat(own, r.findSurvivingGuests())
+		if len(survivors) == 0 || refusal != nil {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -63,7 +64,8 @@ func (s *service) checkRevocation(
 	if err != nil {
 		return nil, err
 	}
-	if answer.Check = s.describeCheck(r, revoked.Revocations, survivors); len(survivors) > 0 {
+	answer.Check = s.describeCheck(r, revoked.Revocations, survivors)
+	if len(survivors) > 0 {
 		answer.Check.Refusal = refusal.Error()
 		s.auditFailure(ctx, r.name, fmt.Errorf("%d identities stay valid: %w", len(survivors), refusal))
 	}

@@ -116,7 +116,8 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 		}
 	}
 	itself := b.newRevocation("evict", "operator")
-	if itself.chooseIdentity(anyKind, false, false, nil); !itself.isCallerExempt || itself.isNode || itself.isClient {
+	itself.chooseIdentity(anyKind, false, false, nil)
+	if !itself.isCallerExempt || itself.isNode || itself.isClient {
 		t.Errorf("the caller itself: %+v", itself)
 	}
 }

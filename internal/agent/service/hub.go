@@ -140,7 +140,8 @@ func (s *Subscriber) Take() ([]*secgossipv1.EventRecord, uint64) {
 	var records []*secgossipv1.EventRecord
 	size := 0
 	for _, next := range s.pendingRecords {
-		if size += next.size; size > maxBatchSize && len(records) > 0 {
+		size += next.size
+		if size > maxBatchSize && len(records) > 0 {
 			break
 		}
 		records = append(records, next.EventRecord)

@@ -176,7 +176,8 @@ func TestStreamIsWokenOnlyForPendingRecords(t *testing.T) {
 	if got, _ := s.Take(); len(got) != 2 || len(s.wake) != 0 {
 		t.Errorf("got %d records, want 2, and is woken %d times for nothing", len(got), len(s.wake))
 	}
-	if fireEvents(h, 2, 3); len(s.wake) != 1 {
+	fireEvents(h, 2, 3)
+	if len(s.wake) != 1 {
 		t.Error("it is not woken for the next")
 	}
 }

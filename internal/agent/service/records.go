@@ -25,7 +25,8 @@ func (h *Hub) PublishMemberEvent(seen time.Time, kind string, members []secgossi
 	for _, m := range members {
 		message := memberMessage(m)
 		messages = append(messages, message)
-		if size += proto.Size(message); size >= maxBatchSize/2 {
+		size += proto.Size(message)
+		if size >= maxBatchSize/2 {
 			h.publishMembers(seen, kind, messages)
 			messages, size = nil, 0
 		}

@@ -75,12 +75,14 @@ func booleanField(pointer *bool) field {
 // listField returns a field that appends each valid entry. If split is not nil, it divides each item into entries.
 func listField[T any](pointer *[]T, split func(string) []string, parse func(string) (T, error)) field {
 	return field{List, pointer, "", func(items Values, note noteFunc) {
-		if items = items.split(split); isTooLong(len(items), items, note) {
+		items = items.split(split)
+		if isTooLong(len(items), items, note) {
 			return
 		}
 		for _, item := range items {
 			entry, err := parse(item.text)
-			if note(item.place, err); err == nil {
+			note(item.place, err)
+			if err == nil {
 				*pointer = append(*pointer, entry)
 			}
 		}

@@ -121,7 +121,8 @@ func (f *Files) readAllFiles() (all []file, err error) {
 				known = path
 			}
 			all = append(all, file{name, known, content})
-			if size += len(content); size > maxTotalSize {
+			size += len(content)
+			if size > maxTotalSize {
 				return nil, fmt.Errorf("%s: the settings files together are larger than %d bytes", name, maxTotalSize)
 			}
 		}

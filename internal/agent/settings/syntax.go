@@ -59,7 +59,8 @@ func findCommonTypos(content []byte, lastLine int) (typos []mistake) {
 	names := namesOf(append(new(Settings).keys(), handlerKeys(new(handler.Spec), nil)...))
 	number := 0
 	for line := range strings.Lines(string(content)) {
-		if number++; number > lastLine || len(typos) > maxMistakes {
+		number++
+		if number > lastLine || len(typos) > maxMistakes {
 			break
 		}
 		if strings.HasPrefix(strings.TrimSpace(line), "//") {
@@ -87,7 +88,8 @@ func findCommonTypos(content []byte, lastLine int) (typos []mistake) {
 func findNoBreakSpaces(content []byte) (found []mistake) {
 	number := 0
 	for line := range bytes.Lines(content) {
-		if number++; bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
+		number++
+		if bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
 			found = append(found,
 				mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
 		}

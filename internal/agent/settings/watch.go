@@ -49,7 +49,8 @@ func (w *Watcher) Inspect() Inspection {
 	}
 	if w.checkedFiles == nil || !slices.EqualFunc(all, w.checkedFiles, file.equal) {
 		var inFiles Values
-		if inFiles, w.result.Mistakes = w.files.merge(all); w.result.Mistakes == nil {
+		inFiles, w.result.Mistakes = w.files.merge(all)
+		if w.result.Mistakes == nil {
 			w.result.Settings, w.result.Mistakes = inFiles.Merge(w.flags).Parse()
 		}
 		w.checkedFiles = all

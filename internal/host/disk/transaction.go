@@ -106,7 +106,8 @@ func Locate(folder, name string) string {
 	}
 	defer list.Close()
 	t := &transaction{folder: folder, list: list}
-	if t.read(); !t.isCommitted {
+	t.read()
+	if !t.isCommitted {
 		return path
 	}
 	// A live transaction holds the lock while it moves the files, and then removes the list.

@@ -134,7 +134,8 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 			}
 			folder, count := newFolder(t), 0
 			stop := SetStepHook(func(string) error {
-				if count++; count == i+1 || lasting && count > i {
+				count++
+				if count == i+1 || lasting && count > i {
 					return syscall.ENOSPC
 				}
 				return nil

@@ -143,7 +143,8 @@ func (h Home) adoptDraft(draft Home, more ...disk.File) error {
 		if file.Name != fileConfig {
 			continue
 		}
-		if files[i].Name = h.newSettingsName(); files[i].Name != fileConfig {
+		files[i].Name = h.newSettingsName()
+		if files[i].Name != fileConfig {
 			if err := os.MkdirAll(h.ConfigDir(), 0o755); err != nil {
 				return err
 			}

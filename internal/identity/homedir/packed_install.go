@@ -96,7 +96,8 @@ func unusableInputError(err error) error {
 
 // loadUnpacked loads the client, the node and the issuing key of a draft, if p has them.
 func (h Home) loadUnpacked(p *Packed, now time.Time) (got Installation, err error) {
-	if got.HasNewClient = !p.HasNode() || p.hasFile(fileClientCert); got.HasNewClient {
+	got.HasNewClient = !p.HasNode() || p.hasFile(fileClientCert)
+	if got.HasNewClient {
 		c, err := h.LoadClient(now)
 		if err != nil {
 			return got, err

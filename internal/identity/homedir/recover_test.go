@@ -244,7 +244,8 @@ func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 	refused := errors.New("interrupted")
 	for _, answer := range []error{refused, nil} {
 		err := rotateRoot(h, func([][]byte) error {
-			if told = true; !homesTrust(t, h).IsRootChanging() {
+			told = true
+			if !homesTrust(t, h).IsRootChanging() {
 				t.Error("the home believes the new root alone, and no agent has heard of it")
 			}
 			return answer

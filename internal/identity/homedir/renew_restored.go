@@ -50,8 +50,9 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 		return err
 	}
 	issuer := by.Certificate(now)
-	if restored.HasExpiredIssuer = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now),
-		pki.ErrExpired); restored.HasExpiredIssuer {
+	restored.HasExpiredIssuer = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now),
+		pki.ErrExpired)
+	if restored.HasExpiredIssuer {
 		return nil
 	}
 	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {

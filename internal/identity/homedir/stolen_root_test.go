@@ -43,7 +43,8 @@ func TestNewRootKeyRepeatsNoListOfTheThief(t *testing.T) {
 		return list
 	}
 	stolen := &StolenRoot{ID: old.KeyID(), List: sign(pki.ListEntry{1})}
-	if sign(pki.KeyEntry(honest)); !stolen.HasOtherList(trust) {
+	sign(pki.KeyEntry(honest))
+	if !stolen.HasOtherList(trust) {
 		t.Error("the thief's list counts as the own list")
 	}
 	next, err := h.ReplaceRoot(

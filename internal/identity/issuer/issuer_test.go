@@ -299,7 +299,8 @@ func TestUsedInvitationsDoNotBlockNewInvitations(t *testing.T) {
 		if answer, err := i.Enroll(l.request(keys), ""); err != nil || answer.Refusal != enroll.Granted {
 			t.Fatalf("got %+v (%v)", answer, err)
 		}
-		if last = keys; first == nil {
+		last = keys
+		if first == nil {
 			first = raw
 		}
 	}
@@ -359,7 +360,8 @@ func TestInvitationsShareWrites(t *testing.T) {
 		full, writes := errors.New("no space left on device"), 0
 		i.file.writeFile = func(string, []byte) error {
 			time.Sleep(time.Second)
-			if writes++; writes == 3 {
+			writes++
+			if writes == 3 {
 				return full
 			}
 			return nil

@@ -49,7 +49,8 @@ func (p *Pace[T]) Wait(ctx context.Context) {
 		p.isBurst = len(p.queue) > 0
 	default:
 		retry.Sleep(ctx, BurstGap)
-		if p.isBurst = len(p.queue) > 0; !p.isBurst {
+		p.isBurst = len(p.queue) > 0
+		if !p.isBurst {
 			return // this wait must not make the next item look like a burst
 		}
 		retry.Sleep(ctx, BatchWindow-BurstGap)

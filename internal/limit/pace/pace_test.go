@@ -74,7 +74,8 @@ func TestLoopThatEndsDoesNotWait(t *testing.T) {
 		streams.Wait(ctx)
 		cancel()
 		begun := time.Now()
-		if streams.Wait(ctx); time.Since(begun) != 0 {
+		streams.Wait(ctx)
+		if time.Since(begun) != 0 {
 			t.Error("it waits although its context has ended")
 		}
 	})

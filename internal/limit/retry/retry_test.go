@@ -26,16 +26,19 @@ func TestBusyLoopRepeatsAttempt(t *testing.T) {
 			}
 		}
 		for i, want := range []time.Duration{1, 2, 4, 4, 4} {
-			if want *= time.Second; pauses[i] < want/2 || pauses[i] > want*3/2 {
+			want *= time.Second
+			if pauses[i] < want/2 || pauses[i] > want*3/2 {
 				t.Errorf("pause %d: got %v, want %v or a half less or more", i+1, pauses[i], want)
 			}
 		}
-		if timer.RecordSuccess(); timer.C != nil {
+		timer.RecordSuccess()
+		if timer.C != nil {
 			t.Error("another attempt is due after one that succeeded")
 		}
 		begun := time.Now()
 		timer.RecordFailure()
-		if <-timer.C; time.Since(begun) > 3*time.Second/2 {
+		<-timer.C
+		if time.Since(begun) > 3*time.Second/2 {
 			t.Errorf("got a pause of %v after a success, want the first again", time.Since(begun))
 		}
 	})

@@ -77,11 +77,13 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	case same >= share:
 		victim = p.pickVictimLocked(func(h *Conn) bool { return h.source == source })
 	case c.isKnown && full:
-		if victim = p.pickVictimLocked(isUnknown); victim == nil {
+		victim = p.pickVictimLocked(isUnknown)
+		if victim == nil {
 			victim = p.pickVictimLocked(func(*Conn) bool { return true })
 		}
 	case !c.isKnown && (full || unknown >= p.limits.Total-p.limits.ReservedCount):
-		if victim = p.pickVictimLocked(isUnknown); victim == nil {
+		victim = p.pickVictimLocked(isUnknown)
+		if victim == nil {
 			return nil, nil
 		}
 	}

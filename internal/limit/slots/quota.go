@@ -33,7 +33,8 @@ func (q *Quota[K]) GiveBack(holder K) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inUse--
-	if q.byHolder[holder]--; q.byHolder[holder] == 0 {
+	q.byHolder[holder]--
+	if q.byHolder[holder] == 0 {
 		delete(q.byHolder, holder)
 	}
 }

@@ -74,7 +74,8 @@ func ParsePair(text string) (name, value string, err error) {
 		return "", "", err
 	}
 	name, value, ok := strings.Cut(text, "=")
-	if name = Trim(name); !ok || name == "" {
+	name = Trim(name)
+	if !ok || name == "" {
 		if name, value, ok := strings.Cut(text, ":"); ok && name != "" {
 			return "", "", fmt.Errorf("%.64q: want NAME=VALUE: write %s=%s", text, Trim(name), Trim(value))
 		}

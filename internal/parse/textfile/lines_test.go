@@ -22,7 +22,8 @@ func linesOf(t testing.TB, from io.Reader, most int) (all []string) {
 		case err != nil:
 			t.Fatal(err)
 		}
-		if all = append(all, string(line)); lines.Number != len(all) {
+		all = append(all, string(line))
+		if lines.Number != len(all) {
 			t.Fatalf("line %d is counted as %d", len(all), lines.Number)
 		}
 	}

@@ -86,7 +86,8 @@ func utf16Decoder(order binary.ByteOrder) func(text []byte) (rune, int) {
 		if len(text) < 4 {
 			return utf8.RuneError, 0
 		}
-		if r = utf16.DecodeRune(r, rune(order.Uint16(text[2:]))); r == utf8.RuneError {
+		r = utf16.DecodeRune(r, rune(order.Uint16(text[2:])))
+		if r == utf8.RuneError {
 			return r, 0
 		}
 		return r, 4

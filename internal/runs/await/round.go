@@ -142,13 +142,15 @@ func (w *wait) noteReply(ctx context.Context, r *round, got reply.Reply) {
 	if h.round != r {
 		return
 	}
-	switch h.isReached = true; got.Kind {
+	h.isReached = true
+	switch got.Kind {
 	case reply.Ack:
 	case reply.Running, reply.Busy:
 		h.isHolding = true
 	default:
 		h.wasSilent, h.answersAtOnce = !isValid, h.answersAtOnce || isValid && r.IsHeld
-		if w.releaseHost(got.Node); !isValid {
+		w.releaseHost(got.Node)
+		if !isValid {
 			w.tracker.NoteUnanswered(ctx, got.Node, true)
 		}
 	}
@@ -203,7 +205,8 @@ func (w *wait) releaseHost(name string) {
 	h := w.host(name)
 	if r := h.round; r != nil {
 		h.round, h.isReached, h.isHolding = nil, false, false
-		if delete(r.hosts, name); len(r.hosts) == 0 {
+		delete(r.hosts, name)
+		if len(r.hosts) == 0 {
 			w.closeRound(r)
 		}
 	}

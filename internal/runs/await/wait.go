@@ -172,7 +172,8 @@ func (w *wait) noteLiveMembers(ctx context.Context, names, gone []string) error 
 	c := Change{Gone: gone}
 	live := make(map[string]bool, len(names))
 	for _, name := range names {
-		if live[name] = true; !w.liveMembers[name] {
+		live[name] = true
+		if !w.liveMembers[name] {
 			c.Started = append(c.Started, name)
 		}
 	}

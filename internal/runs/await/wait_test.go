@@ -89,7 +89,8 @@ func TestHostIsAskedAgainWhenItReturns(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newLightCluster(t, 1)
 			c.changeAfter(10*time.Second, "n0", func(h *lightHost) {
-				if h.stop(); isNoticed {
+				h.stop()
+				if isNoticed {
 					h.isAbsent = true
 					c.changes <- Change{Absent: []string{"n0"}}
 				}

@@ -108,7 +108,8 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 			continue
 		}
 		delete(b.pendingEvents, key)
-		if b.pendingCounts[id]--; b.pendingCounts[id] == 0 {
+		b.pendingCounts[id]--
+		if b.pendingCounts[id] == 0 {
 			delete(b.pendingCounts, id)
 		}
 	}

@@ -59,9 +59,13 @@ func AskUntil[A any](ctx context.Context, send Sender, q Question[A], isEnough f
 	missing, err := sendInParts(ctx, send, q.Request(), func(r reply.Reply) {
 		mu.Lock()
 		defer mu.Unlock()
-		if answer, isValid := ParseReply(q, r); !isValid {
+		answer, isValid := ParseReply(q, r)
+		if !isValid {
 			answers.Silent = append(answers.Silent, r.Node)
-		} else if answers.ByHost[r.Node] = answer; isEnough(r.Node, answer) {
+			return
+		}
+		answers.ByHost[r.Node] = answer
+		if isEnough(r.Node, answer) {
 			hasEnough = true
 			cancel()
 		}

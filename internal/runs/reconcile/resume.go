@@ -53,7 +53,8 @@ func (t *Tracker) noteInterruptedValue(run Run, now time.Time) {
 	}
 	p.selectValue(run.Value)
 	p.FailedRun = &FailedRun{Text: run.Text, Reason: interruptedReason}
-	if p.noteFailure(interruptedReason, now); p.failures == 1 {
+	p.noteFailure(interruptedReason, now)
+	if p.failures == 1 {
 		p.Failure = "" // hide a first interruption, so that clients keep waiting for the retry
 	}
 }

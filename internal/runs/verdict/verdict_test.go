@@ -104,7 +104,8 @@ func TestHostIsUnsettledUntilItsLatestRunHasSucceeded(t *testing.T) {
 		{State: "failed"}:                                        true,
 		{State: "running", Reason: "waits"}:                      true,
 	} {
-		if answer.Id = "1"; IsUnsettled(answer, &secgossipv1.Value{Id: "1", Text: v1, Number: 10}) != want {
+		answer.Id = "1"
+		if IsUnsettled(answer, &secgossipv1.Value{Id: "1", Text: v1, Number: 10}) != want {
 			t.Errorf("%v: got %t, want %t", answer, !want, want)
 		}
 	}

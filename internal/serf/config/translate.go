@@ -62,7 +62,8 @@ func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
 		t.settings["retry-max"] = retries + 1 // Serf does not count the first attempt
 	}
 	if name := c.settingText("discover"); name != "" {
-		if t.settings["discover"] = discoveryName(name); t.settings["discover"] != name {
+		t.settings["discover"] = discoveryName(name)
+		if t.settings["discover"] != name {
 			t.addRemark("discover",
 				fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.settings["discover"]))
 		}

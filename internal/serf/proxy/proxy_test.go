@@ -322,7 +322,8 @@ func TestMembersAreFilteredByWholeExpressions(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent)})
 		var body membersReply
 		p.expectReply("", "members-filtered", map[string]any{"Status": "a.*"})
-		if p.read(&body); len(body.Members) != 1 || body.Members[0].Name != "web-1" {
+		p.read(&body)
+		if len(body.Members) != 1 || body.Members[0].Name != "web-1" {
 			t.Errorf("got %+v", body.Members)
 		}
 		p.expectReply("Failed to compile regex", "members-filtered", map[string]any{"Name": "("})
@@ -339,7 +340,8 @@ func TestStreamsEndWhenTheyAreStopped(t *testing.T) {
 			var head responseHeader
 			var event map[string]any
 			p.read(&head)
-			if p.read(&event); head.Seq != 7 || event["Event"] != "query" {
+			p.read(&event)
+			if head.Seq != 7 || event["Event"] != "query" {
 				t.Errorf("got %+v and %v", head, event)
 			}
 			return event["ID"]
@@ -417,7 +419,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 		for i := range maxCalls {
 			all[1].send("stream", uint64(i+10), stream{"user"})
 			var head responseHeader
-			if all[1].read(&head); head.Error != "" {
+			all[1].read(&head)
+			if head.Error != "" {
 				t.Fatalf("stream %d: %s", i, head.Error)
 			}
 		}
@@ -467,7 +470,8 @@ func TestAgentIsCalledWhileProgramsOnlyWatch(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if p.keepClientRenewed(ctx); a.coordinateCalls < 50 {
+		p.keepClientRenewed(ctx)
+		if a.coordinateCalls < 50 {
 			t.Errorf("called %d times in an hour", a.coordinateCalls)
 		}
 	})
@@ -483,7 +487,8 @@ func TestOtherProtocolsAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			var head responseHeader
-			if p.read(&head); !strings.HasPrefix(head.Error, "This is not a request") {
+			p.read(&head)
+			if !strings.HasPrefix(head.Error, "This is not a request") {
 				t.Errorf("got %+v", head)
 			}
 			p.expectClosed(first)

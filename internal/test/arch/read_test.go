@@ -15,7 +15,8 @@ func readTree(files fs.FS) (tree, error) {
 	t := tree{files: files, packages: make(map[string]*folder)}
 	if list, err := fs.ReadFile(files, ".gitignore"); err == nil {
 		for line := range strings.Lines(string(list)) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+			line = strings.TrimSpace(line)
+			if line != "" && !strings.HasPrefix(line, "#") {
 				t.ignorePatterns = append(t.ignorePatterns, strings.Trim(line, "/"))
 			}
 		}

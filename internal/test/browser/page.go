@@ -66,7 +66,8 @@ func (b *Browser) TabTo(selector, text string) {
 	isThere := fmt.Sprintf("document.activeElement.matches(%q) && document.activeElement.textContent.includes(%q)",
 		selector, text)
 	for range maxPresses {
-		if b.pressKey("Tab", "", 9); b.err != nil || b.Evaluate(isThere) == "true" {
+		b.pressKey("Tab", "", 9)
+		if b.err != nil || b.Evaluate(isThere) == "true" {
 			return
 		}
 	}

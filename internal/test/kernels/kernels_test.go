@@ -53,7 +53,8 @@ func TestKernelIsGoodOnlyIfAllChecksPass(t *testing.T) {
 		"network":  func(r *report) { r.Network = map[string]string{"files": "enforced: false (none)"} },
 	} {
 		bad := good
-		if spoil(&bad); bad.isGood() {
+		spoil(&bad)
+		if bad.isGood() {
 			t.Errorf("%s: one that fails is good", name)
 		}
 	}

@@ -21,7 +21,8 @@ func TestSkipFailsOnlyOnACompleteMachine(t *testing.T) {
 		r := &recorder{TB: t}
 		var test sync.WaitGroup
 		test.Go(func() { Skipf(r, "needs a program") })
-		if test.Wait(); r.end != want {
+		test.Wait()
+		if r.end != want {
 			t.Errorf("TEST_MACHINE=%s: the test has %s, want %s", machine, r.end, want)
 		}
 	}

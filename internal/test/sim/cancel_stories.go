@@ -50,7 +50,8 @@ func (s *step) deployCrashingRelease() {
 	bad.duration = 3 * time.Second
 	s.users.Go(func() { s.deployRelease(s.ci, s.members[0], bad) })
 	for crashes, end := 0, time.Now().Add(10*time.Minute); crashes < 10 && time.Now().Before(end); {
-		if time.Sleep(time.Second); bad.countRuns(victim) > crashes {
+		time.Sleep(time.Second)
+		if bad.countRuns(victim) > crashes {
 			crashes++
 			victim.killAgent()
 			victim.startAgent()

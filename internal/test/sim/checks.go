@@ -61,7 +61,8 @@ func (t *timeline) countCase(e excuse, check string, isTrue bool) (isViolation b
 		t.tally.Applied[check]++
 		return !isTrue
 	}
-	if t.tally.Excused[check]++; !isTrue {
+	t.tally.Excused[check]++
+	if !isTrue {
 		t.tally.Needed[e]++
 		t.detailf("     excused from %q by %s", check, e)
 	}

@@ -63,7 +63,8 @@ func (s *step) enrollHost(keeper *host) *host {
 	h.IsBehindNAT, h.inviter, keeper.isPinned = s.traits.hasNAT && s.oneIn(2), keeper, true
 	s.sayf("%s invites %s (behind NAT: %t)", keeper.name, h.name, h.IsBehindNAT)
 	r := s.admin.runCommand("", addressTo(keeper, []string{"invite", h.name})[1:]...)
-	if s.checkCommand(s.admin, keeper, "invite", r); r.code == 0 {
+	s.checkCommand(s.admin, keeper, "invite", r)
+	if r.code == 0 {
 		since := r.begunAt
 		r = h.runCommand(r.stdout, "enroll", "--advertise", h.Addr.String())
 		e := cmp.Or(keeper.excuseAgent(since), keeper.excuseDisk(since),

@@ -53,7 +53,8 @@ func (s *step) fireBurst() {
 	pause := pick(s, 0, 600*time.Millisecond)
 	for i := range 3 + s.IntN(6) {
 		e := s.newEvent("work", filter{})
-		if e.slowHost = nil; i == 0 {
+		e.slowHost = nil
+		if i == 0 {
 			e.slowHost = slowHost
 		}
 		s.fireEvent(c, at, e, waitNone)

@@ -128,7 +128,8 @@ func (s *step) switchOffEachHost() {
 	for i, h := range []*host{s.members[0], s.members[0], s.members[0], s.members[1], s.members[2]} {
 		off := []switchOff{s.switchOffByKill, s.switchOffByStop, s.switchOffBySilence}[min(i, 2)]
 		r, delay := s.newRelease(byRollingSet, 1), 3*time.Second
-		if r.duration = 6 * time.Second; h == s.members[0] {
+		r.duration = 6 * time.Second
+		if h == s.members[0] {
 			delay += r.duration // after its own step
 		}
 		on := s.deployDuringOutage(c, r, h, delay, off)

@@ -133,7 +133,8 @@ func (s *step) crashAgent(h *host, how ending) {
 			close(crashed)
 		}
 		h.Disk.BeforeChange = func(operation, name string) {
-			if changes--; changes < 0 {
+			changes--
+			if changes < 0 {
 				end(" before: " + operation + " " + name)
 			}
 		}

@@ -19,7 +19,8 @@ func (w *world) applyNetworkRules() {
 			case from.isOff || to.isOff || from.isCutOff || to.isCutOff || to.deafTo == from:
 				w.network.Internet.Block(from.Addr, to.Addr)
 			default:
-				if w.network.Internet.Unblock(from.Addr, to.Addr); from.lacksUDP || to.lacksUDP {
+				w.network.Internet.Unblock(from.Addr, to.Addr)
+				if from.lacksUDP || to.lacksUDP {
 					w.network.Internet.BlockUDP(from.Addr, to.Addr)
 				}
 			}

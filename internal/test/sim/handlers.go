@@ -140,7 +140,8 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 		t := h.world.tasks[number]
 		h.checkTaskRun(t, r, input)
 		answer = t.answerOf(h)
-		if fails = t.failingHost == h && r.program != "audit"; t.slowHost == h && r.program != "work" {
+		fails = t.failingHost == h && r.program != "audit"
+		if t.slowHost == h && r.program != "work" {
 			duration = slowRun
 		}
 	}
@@ -150,7 +151,8 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 		return -1, nil, nil
 	case <-time.After(duration):
 	}
-	if r.state, r.endedAt = stateDone, time.Now(); fails {
+	r.state, r.endedAt = stateDone, time.Now()
+	if fails {
 		r.state = stateFailed
 		h.world.logf("       %s fails in %s for %d", h.name, r.program, number)
 		return failureCode, nil, nil

@@ -23,7 +23,8 @@ func (h *host) checkMemberEvent(kind, input string) {
 		name, _, _ := strings.Cut(line, "\t")
 		names, h.memberEvents[name] = append(names, name), kind
 	}
-	if w.detailf("       %s gets %s for %s", h.name, kind, names); isAliveAfter(kind) {
+	w.detailf("       %s gets %s for %s", h.name, kind, names)
+	if isAliveAfter(kind) {
 		return
 	}
 	for _, other := range w.members {

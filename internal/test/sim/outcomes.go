@@ -134,7 +134,8 @@ func (s *step) askOutcome(at *host, e *event) map[*host]string {
 		Missing []string
 	}
 	r := s.askAgent(at, "handlers", "outcome", e.id)
-	if s.checkCommand(s.admin, at, "handlers outcome", r); !r.decodeJSON(&report) {
+	s.checkCommand(s.admin, at, "handlers outcome", r)
+	if !r.decodeJSON(&report) {
 		return nil
 	}
 	states := make(map[*host]string)

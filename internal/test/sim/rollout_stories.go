@@ -75,7 +75,8 @@ func (s *step) rollBackFailingValue() {
 		s.wantExit(s.deployRelease(s.ci, s.members[0], bad), exitFailed)
 		s.callAgent(s.ci, s.members[0], "event", "--wait=done", releaseName) // without a payload
 		before := bad.countRuns(bad.failingHost)
-		if time.Sleep(time.Minute); bad.countRuns(bad.failingHost) == before {
+		time.Sleep(time.Minute)
+		if bad.countRuns(bad.failingHost) == before {
 			s.failf("values are retried", "an event without a payload has ended the retries")
 		}
 		good := s.newRelease(way, 1)
@@ -176,7 +177,8 @@ func (s *step) restartAgentDuringRollout() {
 	s.users.Go(func() { s.deployRelease(s.ci, s.members[0], plain) })
 	time.Sleep(2 * time.Second)
 	restart()
-	if s.wantExit(plain, 0); len(plain.report.Hosts) != len(s.members) {
+	s.wantExit(plain, 0)
+	if len(plain.report.Hosts) != len(s.members) {
 		s.failf("waits survive a lost connection", "got %v, want all hosts", plain.result)
 	}
 	s.recoverCluster()

@@ -143,7 +143,8 @@ func (h *host) runRelease(ctx context.Context, begun *run, p kernel.Program) int
 		return -1
 	case <-time.After(r.duration):
 	}
-	if run.state, run.endedAt = stateDone, time.Now(); r.failingHost == h {
+	run.state, run.endedAt = stateDone, time.Now()
+	if r.failingHost == h {
 		run.state = stateFailed
 		return failureCode
 	}

@@ -16,11 +16,13 @@ func (s *step) rotateKeys() { s.changeKeys(pick(s, s.keepers()...), "rotate") }
 func (s *step) rotateByHand() {
 	s.hasManualSteps = true
 	s.changeKeys(pick(s, s.keepers()...), "install")
-	if time.Sleep(s.upTo(5 * time.Second)); s.oneIn(4) {
+	time.Sleep(s.upTo(5 * time.Second))
+	if s.oneIn(4) {
 		return
 	}
 	report, _ := s.changeKeys(pick(s, s.keepers()...), "use")
-	if time.Sleep(s.upTo(5 * time.Second)); report.Previous > 0 && !s.oneIn(4) {
+	time.Sleep(s.upTo(5 * time.Second))
+	if report.Previous > 0 && !s.oneIn(4) {
 		s.changeKeys(pick(s, s.keepers()...), "remove", fmt.Sprint(report.Previous))
 	}
 }
@@ -66,7 +68,8 @@ const rotationsAreTrue = "rotations report the truth"
 
 // changeKeys runs a subcommand of `keys`, and compares its report with the keyrings of the hosts.
 func (s *step) changeKeys(keeper *host, args ...string) (report rotationReport, r result) {
-	if r = s.callAgent(s.admin, keeper, append([]string{"keys"}, args...)...); !r.decodeJSON(&report) {
+	r = s.callAgent(s.admin, keeper, append([]string{"keys"}, args...)...)
+	if !r.decodeJSON(&report) {
 		return report, r
 	}
 	s.checkExitCode("keys", r, silentIf(len(report.Missing)))

@@ -99,7 +99,8 @@ func (h *host) changeSettings(next settings) {
 func (s *step) reloadAgent(h *host) error {
 	latest := h.settings.latest()
 	r := s.callAgent(s.admin, h, "reload")
-	if h.noteTrouble(reconfigured); r.code != 0 {
+	h.noteTrouble(reconfigured)
+	if r.code != 0 {
 		return fmt.Errorf("reload at %s ended with %v", h.name, r)
 	}
 	h.settings.confirmVersion(latest)

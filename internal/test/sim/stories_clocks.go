@@ -74,7 +74,8 @@ func (s *step) interruptValueWithClockAhead() {
 			time.Sleep(time.Second)
 		}
 		h.ClockOffset = 0
-		if p.endPeriod(); isRestarted {
+		p.endPeriod()
+		if isRestarted {
 			h.killAgent()
 			h.startAgent()
 		}

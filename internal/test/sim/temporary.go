@@ -183,7 +183,8 @@ func (s *step) leaveBeforeStep() {
 		s.endTemporaryHost(leaving, byLeave)
 	})
 	r := s.callAgent(s.admin, keeper, "event", "--rolling=4", "unhandled")
-	if s.checkExitCode("event --rolling", r, exitSilent); strings.Contains(r.stderr, "stopped") {
+	s.checkExitCode("event --rolling", r, exitSilent)
+	if strings.Contains(r.stderr, "stopped") {
 		s.failf("temporary hosts need no operator", "the rollout ended with %v", r)
 	}
 }

@@ -250,7 +250,8 @@ func TestRevocationsAreDroppedAfterAllCertificatesExpire(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := r.texts()
-		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		slices.Sort(got)
+		if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 			t.Errorf("at %s %q counts, want %q", end, got, want)
 		}
 		end = end.Add(time.Millisecond)
@@ -292,7 +293,8 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 		{"garbage", [][]byte{[]byte("x"), a.credential}, 0},
 	} {
 		r := c.revocations()
-		if r.Learn(test.items); len(r.List()) != test.want {
+		r.Learn(test.items)
+		if len(r.List()) != test.want {
 			t.Errorf("%s: %d count, want %d", test.what, len(r.List()), test.want)
 		}
 	}
@@ -307,7 +309,8 @@ func TestKnownRevocationIsNotVerifiedAgain(t *testing.T) {
 	r.Learn(c.sign(a, parseRevocation("a evict x 1")))
 	log.Reset()
 	for _, text := range []string{"a evict x 1", "a evict x 0"} {
-		if r.Learn([][]byte{c.sign(a, parseRevocation(text))[0], []byte("no credential")}); log.Len() > 0 {
+		r.Learn([][]byte{c.sign(a, parseRevocation(text))[0], []byte("no credential")})
+		if log.Len() > 0 {
 			t.Errorf("%q again is looked at: %s", text, log.String())
 		}
 	}
@@ -484,7 +487,8 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 		t.Errorf("of our own: got %v, and %q counts, or that is not noted", err, r.texts())
 	}
 	unwritten.RecordResult(RevocationsFile, nil)
-	if r.Learn(c.sign(a, parseRevocation("a evict x 1"))); len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
+	r.Learn(c.sign(a, parseRevocation("a evict x 1")))
+	if len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of others: %q counts, want that it does and is noted", r.texts())
 	}
 	if err := os.Mkdir(folder.Path, 0o700); err != nil {

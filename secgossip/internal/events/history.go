@@ -164,7 +164,8 @@ func (b *Bus) handleExpired(raw []byte) {
 	event, err := b.config.Verifier.VerifyExpired(marked.Event)
 	if err != nil {
 		// An invalid event still fills its position, as in verifyIncoming. Otherwise it would count as lost.
-		if b.counts.refusedEvents.Add(1); mayVerifyLater(err) {
+		b.counts.refusedEvents.Add(1)
+		if mayVerifyLater(err) {
 			return
 		}
 	} else if b.config.Now().Before(event.Expires) { // not expired by the local clock

@@ -348,7 +348,8 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 		if got == before && string(e.raw) != "for others" {
 			t.Errorf("entry %d is %q, want the event for others", got, e.raw)
 		}
-		if got++; got <= late {
+		got++
+		if got <= late {
 			add(before + got) // also writes the buffered event for other nodes
 		}
 		return nil
@@ -449,7 +450,8 @@ func TestStartNeedsNoMemoryForEventsThatAreDoneAndExpired(t *testing.T) {
 	for i := range events {
 		e := testEntry(i, now.Add(-time.Minute))
 		e.raw = fmt.Appendf(nil, "%*d", size, i)
-		if content = appendLogEntry(content, logNeedsAck, e); i != events/2 {
+		content = appendLogEntry(content, logNeedsAck, e)
+		if i != events/2 {
 			content = appendLogEntry(content, logAcknowledged, e)
 		}
 	}

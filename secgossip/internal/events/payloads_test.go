@@ -226,13 +226,15 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	}
 	fill(8)
 	now = now.Add(time.Hour)
-	if p.expire(now); there() != 12 {
+	p.expire(now)
+	if there() != 12 {
 		t.Errorf("after a restart %d payloads are there, want all 12", there())
 	}
 	for i := range needed {
 		b.acknowledge([16]byte{byte(i)})
 	}
-	if p.expire(now); there() != 0 || len(fileNames(t, folder)) != 0 {
+	p.expire(now)
+	if there() != 0 || len(fileNames(t, folder)) != 0 {
 		t.Errorf("%d payloads and %d files are left when nothing needs them, want none", there(), len(fileNames(t, folder)))
 	}
 }
@@ -368,10 +370,12 @@ func TestReservedPayloadStaysUntilItsEventsAreReleasedOrExpire(t *testing.T) {
 	}
 	p.mustPut(t, content, now.Add(2*time.Second), now) // replaces the copy
 	p.endReservation(first)
-	if p.expire(second.Expires.Add(-time.Second)); p.get(digest) == nil {
+	p.expire(second.Expires.Add(-time.Second))
+	if p.get(digest) == nil {
 		t.Error("the payload is gone, want it to stay for the second event")
 	}
-	if p.expire(second.Expires); p.reserveForEvent(first) {
+	p.expire(second.Expires)
+	if p.reserveForEvent(first) {
 		t.Error("the payload is stored, want it to expire with the second event")
 	}
 }

@@ -198,7 +198,8 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 		if !free(p) || !w.event.isFor(string(p.Name), tags) {
 			continue
 		}
-		if from = p; b.transport.CanDial(p) {
+		from = p
+		if b.transport.CanDial(p) {
 			break
 		}
 	}
@@ -222,10 +223,12 @@ func (b *Bus) downloadPayload(w *pull, from *guard.Peer) {
 	p.mu.Lock()
 	w.isActive = false
 	p.activeCount--
-	if p.activeByMember[string(from.Name)]--; p.activeByMember[string(from.Name)] == 0 {
+	p.activeByMember[string(from.Name)]--
+	if p.activeByMember[string(from.Name)] == 0 {
 		delete(p.activeByMember, string(from.Name))
 	}
-	if p.activeByClient[w.event.ClientKey]--; p.activeByClient[w.event.ClientKey] == 0 {
+	p.activeByClient[w.event.ClientKey]--
+	if p.activeByClient[w.event.ClientKey] == 0 {
 		delete(p.activeByClient, w.event.ClientKey)
 	}
 	if err != nil {

@@ -141,7 +141,8 @@ func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 	}
 	b.pulls.activeByMember["a"], b.transport = 0, dialTransport{unreachableNode: "a"}
 	for tries, want := range map[int]string{0: "d", 2: "a", 4: "d"} {
-		if w.attempts = tries; asked(0) != want {
+		w.attempts = tries
+		if asked(0) != want {
 			t.Errorf("when no stream gets to a, %s is asked after %d tries, want %s", asked(0), tries, want)
 		}
 	}

@@ -244,7 +244,8 @@ func (s *store) addEvent(
 		o.waitingEvents = slices.Insert(o.waitingEvents, index, waitingEvent{m.Sequence, event, now})
 	}
 	// If an earlier event is missing, return without a scan of all waiting events.
-	if o.stopWaitingForOldEvents(now); m.Sequence >= o.waitFrom {
+	o.stopWaitingForOldEvents(now)
+	if m.Sequence >= o.waitFrom {
 		s.hasPendingWork = true
 		return nil, !known
 	}
@@ -478,7 +479,8 @@ func (s *store) removeEventLocked(h *storedEvent) {
 	s.bytes -= len(h.raw)
 	own := s.shares[h.origin.Node]
 	own.byAge.Remove(h.shareElement)
-	if own.bytes -= len(h.raw); own.byAge.Len() == 0 {
+	own.bytes -= len(h.raw)
+	if own.byAge.Len() == 0 {
 		delete(s.shares, h.origin.Node)
 	}
 	delete(s.keys, h.key)
@@ -761,7 +763,8 @@ func (s *store) eventsLackedBy(
 	}
 	slices.SortFunc(byOrigin, func(a, b []*storedEvent) int { return cmp.Compare(a[0].storedAt, b[0].storedAt) })
 	for _, stored := range slices.Concat(byOrigin...) {
-		if limit -= len(stored.raw); limit < 0 {
+		limit -= len(stored.raw)
+		if limit < 0 {
 			break
 		}
 		items = append(items, stored.raw)

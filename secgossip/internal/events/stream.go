@@ -33,7 +33,8 @@ func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 func (b *Bus) EventsMissingFrom(peerSummary wire.Summary, limit int) [][]byte {
 	items, _ := b.eventsLackedBy(peerSummary, limit, 0)
 	for i, item := range items { // count the length prefixes too
-		if limit -= wire.LengthSize + len(item); limit < 0 || i >= wire.MaxRepairItems {
+		limit -= wire.LengthSize + len(item)
+		if limit < 0 || i >= wire.MaxRepairItems {
 			return items[:i]
 		}
 	}

@@ -32,7 +32,8 @@ func (s *Store) ApplyTrustLists() {
 	mark := s.trust.ListMark()
 	note := func(record *observation, counts bool) {
 		before := record.EndedBy
-		if record.EndedBy = cmp.Or(before, mark); counts {
+		record.EndedBy = cmp.Or(before, mark)
+		if counts {
 			record.EndedBy = pki.ListMark{}
 		}
 		s.isChanged = s.isChanged || record.EndedBy != before

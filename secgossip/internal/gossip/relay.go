@@ -215,7 +215,8 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 			}
 			out = append(out, packet{to, payload})
 		}
-		if r.queues[to] = line; len(line) == 0 {
+		r.queues[to] = line
+		if len(line) == 0 {
 			delete(r.queues, to)
 		}
 	}

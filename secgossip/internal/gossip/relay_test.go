@@ -58,7 +58,8 @@ func TestEventReachesEveryMemberByEachTree(t *testing.T) {
 				copies, steps := c.propagate(event, count)
 				all, longest := 0, 0
 				for _, p := range c {
-					if all += copies[p.Name]; copies[p.Name] == 0 && p.Name != event.Origin {
+					all += copies[p.Name]
+					if copies[p.Name] == 0 && p.Name != event.Origin {
 						t.Errorf("%d members: %s does not get event %d of %s", size, p.Name, event.Number, event.Origin)
 					}
 					longest = max(longest, steps[p.Name])

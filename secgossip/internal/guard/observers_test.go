@@ -14,7 +14,8 @@ type fakeObserver struct {
 }
 
 func (o *fakeObserver) NoteRecord(before, after *Peer) {
-	if o.changes++; o.onChange != nil {
+	o.changes++
+	if o.onChange != nil {
 		o.onChange(before, after)
 	}
 }

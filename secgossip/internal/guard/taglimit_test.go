@@ -40,7 +40,8 @@ func TestTagChangesAreLimited(t *testing.T) {
 		}
 		now = now.Add(10 * tagChangeInterval)
 	}
-	if now = now.Add(time.Minute); !hears("a", "last", incarnation+1) || !hears("a", "last", incarnation+2) {
+	now = now.Add(time.Minute)
+	if !hears("a", "last", incarnation+1) || !hears("a", "last", incarnation+2) {
 		t.Error("the tags that it has in the end are not heard")
 	}
 }

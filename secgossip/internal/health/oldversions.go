@@ -29,7 +29,8 @@ func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 	if len(keepers) == 0 {
 		return nil, nil
 	}
-	if by = m.membersWithoutFeature(wire.IssuerRevocation); len(by) == 0 {
+	by = m.membersWithoutFeature(wire.IssuerRevocation)
+	if len(by) == 0 {
 		return nil, nil
 	}
 	return keepers, by

@@ -67,7 +67,8 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	rand.Shuffle(len(items), func(i, j int) { items[i], items[j] = items[j], items[i] })
 	size := 0
 	for i, raw := range items {
-		if size += wire.LengthSize + len(raw); size > wire.MaxRemovals {
+		size += wire.LengthSize + len(raw)
+		if size > wire.MaxRemovals {
 			items = items[:i]
 			break
 		}

@@ -88,7 +88,8 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 	case l.hasVanished(p):
 		return StatusLeft, StateVanished, member.vanishedAt()
 	case p.Record.IsLeaving, member.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
-		if since = member.changedAt; member.status == "" {
+		since = member.changedAt
+		if member.status == "" {
 			since = l.signedAt(p.Record, member.changedAt)
 		}
 		return statusWithTimeout(StatusLeft, since, awayTimeout), StateAway, since

@@ -119,7 +119,8 @@ func (f *Finder) Run(ctx context.Context) {
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRejoinIntervals && f.mustSaveCPU() {
+			omitted++
+			if omitted < starvedRejoinIntervals && f.mustSaveCPU() {
 				continue
 			}
 			omitted = 0

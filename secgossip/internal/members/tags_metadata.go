@@ -40,7 +40,8 @@ func (r tagsReference) String() string { return fmt.Sprintf("%d %x", r.Size, r.D
 func parseReference(s string) (w tagsReference, ok bool) {
 	size, digest, _ := strings.Cut(s, " ")
 	raw, _ := hex.DecodeString(digest)
-	if w.Size, _ = strconv.Atoi(size); len(raw) != len(w.Digest) || w.Size <= 0 || w.Size > MaxTagsSize {
+	w.Size, _ = strconv.Atoi(size)
+	if len(raw) != len(w.Digest) || w.Size <= 0 || w.Size > MaxTagsSize {
 		return tagsReference{}, false
 	}
 	w.Digest = [sha256.Size]byte(raw)

@@ -59,7 +59,8 @@ func TestViewCoversMembersTagsAndKeys(t *testing.T) {
 	} {
 		v, c := newTestViews(3)
 		before := v.updateView()
-		if change(c); (v.updateView() == before) != (name == "suspicion") {
+		change(c)
+		if (v.updateView() == before) != (name == "suspicion") {
 			t.Errorf("%s: want the same view only after a suspicion", name)
 		}
 	}

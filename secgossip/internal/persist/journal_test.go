@@ -57,7 +57,8 @@ func TestJournalForgetsExpiredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		later := openTestJournal(t, path, journalNow.Add(2*time.Hour))
 		time.Sleep(maxEventLife)
-		if later.Expire(journalNow.Add(2*time.Hour + maxEventLife)); later.Has(Key{1}) {
+		later.Expire(journalNow.Add(2*time.Hour + maxEventLife))
+		if later.Has(Key{1}) {
 			t.Error("an event is remembered when no clock can make it valid again")
 		}
 	})
@@ -585,7 +586,8 @@ func TestIdleJournalDropsExpiredEvents(t *testing.T) {
 			want  int
 		}{{0, 2}, {expireEvery + time.Second, 1}, {2 * time.Minute, 0}} {
 			time.Sleep(test.after)
-			if j.Expire(time.Now()); j.Len() != test.want {
+			j.Expire(time.Now())
+			if j.Len() != test.want {
 				t.Errorf("after %v more %d events are remembered, want %d", test.after, j.Len(), test.want)
 			}
 		}
@@ -617,7 +619,8 @@ func TestEventIsNotAcceptedAgainAfterTheClockWasAhead(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Hour)
-			if j.Expire(time.Now()); j.Len() > 0 {
+			j.Expire(time.Now())
+			if j.Len() > 0 {
 				t.Error("the event is remembered when it has expired")
 			}
 		})

@@ -190,7 +190,8 @@ func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 		out.nextSend = now.Add(out.wait)
 		out.wait = min(out.wait+out.wait/4, resendAfterMax)
 		relays := h.query.Relay
-		if out.sendCount++; out.sendCount > maxRelayedSends {
+		out.sendCount++
+		if out.sendCount > maxRelayedSends {
 			relays = 0
 		}
 		due = append(due, dueReply{out, relays})

@@ -16,7 +16,10 @@ func (p *planner) fillPlan() {
 			identity.IsKeeper = n.isKeeper() && (!p.IsRootStolen || p.keepsAnIssuer(n.Name))
 			p.Plan.Stay = append(p.Plan.Stay, identity)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
-		} else if identity.Why = p.exclusionReason(n); identity.Why != "" {
+			continue
+		}
+		identity.Why = p.exclusionReason(n)
+		if identity.Why != "" {
 			identity.Why += p.describeIssuer(n)
 			p.Ended = append(p.Ended, identity)
 		}

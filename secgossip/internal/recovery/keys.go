@@ -39,7 +39,8 @@ func (p *planner) invalidateStolenNode() error {
 			return !p.trust.HasEnded(key.Key)
 		})
 	}
-	if p.IsCorrection = p.IsCorrection && !p.IsNewList; p.IsCorrection {
+	p.IsCorrection = p.IsCorrection && !p.IsNewList
+	if p.IsCorrection {
 		p.listedAt = p.findFirstListTime(stolen)
 		eviction.IssuedBefore = p.listedAt // a later host may have the same name
 	}

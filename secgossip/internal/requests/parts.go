@@ -119,7 +119,8 @@ func (s *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 			continue
 		}
 		within = firstPartTimeout
-		if tries++; tries == maxUnansweredPartsRequests {
+		tries++
+		if tries == maxUnansweredPartsRequests {
 			return nil, errNoParts
 		}
 	}

@@ -72,7 +72,8 @@ func TestBurstOfPartsRequestsIsAnsweredWithinItsLimit(t *testing.T) {
 			}
 		}
 		<-b.partsSenders
-		if synctest.Wait(); b.requestCount != maxWaitingPartsRequests {
+		synctest.Wait()
+		if b.requestCount != maxWaitingPartsRequests {
 			t.Errorf("b has answered %d requests, want %d", b.requestCount, maxWaitingPartsRequests)
 		}
 	})

@@ -60,7 +60,8 @@ func (t *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 	t.update(func(a *Acceptance) {
 		a.LastRefused, a.RefusedBy = time.Now(), by
 		a.IsDismissed = a.IsDismissed || dismissed
-		if a.Refusals++; a.Refusals == 1 {
+		a.Refusals++
+		if a.Refusals == 1 {
 			a.RefusedSince = a.LastRefused
 		}
 	})

@@ -27,7 +27,8 @@ func (t *Transport) newClaimsSync(conn net.Conn, peerHello wire.Hello) *claimsSy
 	understand := func(f wire.Feature) bool {
 		return helloVersion(peerHello).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)
 	}
-	if s.isEnabled = peerHello.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
+	s.isEnabled = peerHello.Purpose == wire.PurposeGossip && understand(wire.SignedClaims)
+	if s.isEnabled {
 		claims := t.parts.Checker.Claims()
 		s.localDigest, s.claims = claims.Digest, claims.Items
 	}

@@ -63,7 +63,8 @@ func (f *fallback) queuePacket(packet wire.FallbackPacket, now time.Time) (dropp
 		return true, false
 	}
 	f.queue = append(f.queue, packet)
-	if dropped = len(f.queue) > maxFallbackQueue; dropped {
+	dropped = len(f.queue) > maxFallbackQueue
+	if dropped {
 		f.queue = f.queue[1:]
 	}
 	start, f.isWriting = !f.isWriting, true

@@ -69,7 +69,8 @@ func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose 
 			ask, giveUp = time.After(0), time.After(reverseInterval+reverseRoundTrips*time.Since(begin))
 			dialled, ended = nil, ctx.Done()
 		case reversed := <-p.reversedStreams:
-			if cancel(); dialled != nil {
+			cancel()
+			if dialled != nil {
 				if late := <-dialled; late.err == nil {
 					late.release()
 				}

@@ -68,7 +68,8 @@ func (s *runSet) removeRunsBefore(oldest uint64) {
 		if use.epoch >= oldest {
 			return false
 		}
-		if s.counts[use.node]--; s.counts[use.node] == 0 {
+		s.counts[use.node]--
+		if s.counts[use.node] == 0 {
 			delete(s.counts, use.node)
 		}
 		return true

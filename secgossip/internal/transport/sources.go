@@ -84,7 +84,8 @@ func (s *sources) recordSource(name pki.Name, source netip.Prefix) {
 }
 
 func (s *sources) decrementLocked(source netip.Prefix) {
-	if s.count[source]--; s.count[source] <= 0 {
+	s.count[source]--
+	if s.count[source] <= 0 {
 		delete(s.count, source)
 	}
 }

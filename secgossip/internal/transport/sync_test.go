@@ -162,7 +162,8 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 			// Remove the mask as the protocol specifies.
 			state := conn.ConnectionState()
 			pad := must(state.ExportKeyingMaterial("secgossip/1 mask", request.Append(nil), 32))(t)
-			if subtle.XORBytes(body, body, pad); !bytes.Equal(body, secret) {
+			subtle.XORBytes(body, body, pad)
+			if !bytes.Equal(body, secret) {
 				t.Errorf("request %d: below the mask is %x", i, body)
 			}
 		}

@@ -13,7 +13,8 @@ type routedNetwork struct {
 }
 
 func (n *routedNetwork) findSource(to netip.AddrPort) netip.Addr {
-	if n.lookups++; to.Addr().As4()[0] == 10 {
+	n.lookups++
+	if to.Addr().As4()[0] == 10 {
 		return netip.MustParseAddr("10.0.0.1")
 	}
 	return n.uplink

@@ -214,7 +214,8 @@ func (x *Exchange) syncCandidates(ctx context.Context) {
 			running.Go(func() {
 				defer func() { <-slots }()
 				before := x.config.Store.Digest()
-				if x.syncCandidate(ctx, member); x.config.Store.Digest() != before {
+				x.syncCandidate(ctx, member)
+				if x.config.Store.Digest() != before {
 					endPause()
 				}
 			})
@@ -251,7 +252,8 @@ func (x *Exchange) publishChanges(changes ...change) (isPushed bool) {
 		return false
 	}
 	isPushed = len(changes) == 1 && x.pushValue(changes[0].value)
-	if x.reportChanges(changes); isPushed {
+	x.reportChanges(changes)
+	if isPushed {
 		x.announceAfterPush()
 	} else {
 		x.announceSoon()

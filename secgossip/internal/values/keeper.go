@@ -79,7 +79,8 @@ func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange, origina
 	if err != nil {
 		return Result{}, err
 	}
-	if x.SaveOriginals(original); !isStored {
+	x.SaveOriginals(original)
+	if !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
 	arrivals, stop := x.confirmations.subscribe(len(x.config.Members.Peers()))

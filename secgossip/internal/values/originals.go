@@ -85,7 +85,8 @@ func (x *Exchange) SaveOriginals(added ...[]byte) {
 			current[v.ID], all = original, append(all, original)
 		}
 	}
-	if o.byID = current; len(all) > 0 || files.IsInUse(OriginalsFile) {
+	o.byID = current
+	if len(all) > 0 || files.IsInUse(OriginalsFile) {
 		body, err := cose.Marshal(all)
 		_ = files.Save(OriginalsFile, body, err)
 	}

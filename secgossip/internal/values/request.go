@@ -87,7 +87,8 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 			awaited--
 		}
 		if err == nil {
-			if answers = append(answers, result); result.IsAccepted {
+			answers = append(answers, result)
+			if result.IsAccepted {
 				outcome = ErrUnconfirmed // matters only if the first answer was a refusal
 			}
 			return result.IsAccepted || awaited == 0
@@ -125,7 +126,8 @@ func (x *Exchange) askKeeper(
 	var items [][]byte
 	err = x.config.Transport.WithStream(ctx, keeper, wire.PurposeValues, requestTimeout, func(conn net.Conn) error {
 		opening.Stop()
-		if isSent = maySend(); !isSent {
+		isSent = maySend()
+		if !isSent {
 			return errors.New("not asked")
 		}
 		err := wire.WriteFrame(conn, wire.FrameValueRequest, request)

@@ -24,7 +24,8 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 		switch {
 		case p.State == Done && isAbsent:
 			delete(open, p.Node)
-			if changes[i].End = laterOf(p.Time, changes[i].Time); changes[i].State == Failed {
+			changes[i].End = laterOf(p.Time, changes[i].Time)
+			if changes[i].State == Failed {
 				changes[i].State = Repaired
 			}
 		case p.State == Done:
@@ -33,7 +34,8 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 		case p.State == Evicted && isAbsent && changes[i].State != Evicted:
 			changes[i].State, changes[i].Time = Evicted, p.Time
 		case !isAbsent:
-			if c.Text, c.State = "stopped", p.State; p.State == Failed {
+			c.Text, c.State = "stopped", p.State
+			if p.State == Failed {
 				c.Text = "stopped answering"
 			}
 			open[p.Node], changes = len(changes), append(changes, c)

@@ -161,7 +161,8 @@ func Check(ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.
 			agentClient = several.Clients()[i]
 		}
 		checks.Go(func() {
-			if _, results[i] = FetchTrust(ctx, e, agentClient); errors.Is(results[i], context.DeadlineExceeded) {
+			_, results[i] = FetchTrust(ctx, e, agentClient)
+			if errors.Is(results[i], context.DeadlineExceeded) {
 				results[i] = errors.New("no answer")
 			}
 		})

@@ -58,7 +58,8 @@ func (e *Env) AgentAddress(home homedir.Home, namedAddr, inHome string) (addr, f
 	case serfAddr != "":
 		addr, from = serfAddr, SerfAddrVariable
 	}
-	if addr = cmp.Or(addr, DefaultRPC); from != "" && from != SerfAddrVariable && serfAddr != "" && serfAddr != addr {
+	addr = cmp.Or(addr, DefaultRPC)
+	if from != "" && from != SerfAddrVariable && serfAddr != "" && serfAddr != addr {
 		e.Warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent",
 			SerfAddrVariable, term.SafeText(serfAddr), from, term.SafeText(addr)))
 	}

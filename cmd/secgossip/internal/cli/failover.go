@@ -20,7 +20,8 @@ func isClusterCommand(cmd *cobra.Command) bool {
 
 // reportSkippedAgents makes the session print a warning whenever it skips one of its agents.
 func (e *Env) reportSkippedAgents(s *session.Session) {
-	if s.Failover, _ = s.AgentServiceClient.(*rpc.Failover); s.Failover == nil {
+	s.Failover, _ = s.AgentServiceClient.(*rpc.Failover)
+	if s.Failover == nil {
 		return
 	}
 	s.Failover.CanInspectAnyHost = true // cluster commands may show the view of any agent

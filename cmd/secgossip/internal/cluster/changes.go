@@ -31,7 +31,8 @@ func (s Snapshot) ListChanges() []activity.Change {
 		}
 		switch {
 		case e.Type == "user":
-			if c.Runs = runsOfOutcomes(e, s.Outcomes[e.EventID]); isValue[e.Name] {
+			c.Runs = runsOfOutcomes(e, s.Outcomes[e.EventID])
+			if isValue[e.Name] {
 				c.Kind = activity.KindValue
 			}
 			reports = append(reports, c)

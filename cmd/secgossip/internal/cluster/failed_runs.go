@@ -154,7 +154,8 @@ func viewOfFailedRun(node string, run Run, actionOutput []byte) failingRun {
 	}
 	var parts []string
 	for _, output := range []string{string(run.Stdout), string(run.Stderr), string(actionOutput)} {
-		if output = strings.Trim(output, "\r\n"); output != "" {
+		output = strings.Trim(output, "\r\n")
+		if output != "" {
 			parts = append(parts, term.OutputText(output))
 		}
 	}

@@ -18,7 +18,8 @@ func TestClusterHasNotConvergedOnAKeyFromBeforeTheTrustList(t *testing.T) {
 			Sections: map[string]*secgossipv1.InfoSection{"keys": {Values: map[string]string{"exposed": exposed}}},
 		}
 		view := healthOf(healthAnswers{Info: info}, time.Now())
-		if view.Epoch = 4; view.isConverged() != want {
+		view.Epoch = 4
+		if view.isConverged() != want {
 			t.Errorf("exposed %q: got converged=%t, want %t", exposed, !want, want)
 		}
 	}

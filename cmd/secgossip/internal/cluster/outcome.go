@@ -70,7 +70,8 @@ func (o *Outcome) update(hosts []HostOutcome, silent []string) {
 	missing := maps.Clone(states)
 	for _, h := range hosts {
 		delete(missing, h.Node)
-		if states[h.Node] = h.judge().State; states[h.Node] == verdict.Running && o.States[h.Node] == verdict.Blocked {
+		states[h.Node] = h.judge().State
+		if states[h.Node] == verdict.Running && o.States[h.Node] == verdict.Blocked {
 			states[h.Node] = verdict.Blocked
 		}
 	}

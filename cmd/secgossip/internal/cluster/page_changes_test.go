@@ -31,7 +31,8 @@ func pastRun(id, text string, minutesAgo int, failure string) *secgossipv1.PastR
 func progressAfter(history ...*secgossipv1.PastRun) *secgossipv1.ValueProgress {
 	p := &secgossipv1.ValueProgress{Id: "1", State: "done", History: history}
 	for _, run := range history {
-		if p.Failure, p.FailedText = run.GetFailure(), run.GetText(); p.Failure == "" && run.GetEnd() != nil {
+		p.Failure, p.FailedText = run.GetFailure(), run.GetText()
+		if p.Failure == "" && run.GetEnd() != nil {
 			p.CompletedText = run.GetText()
 		}
 	}

@@ -120,7 +120,8 @@ func (w *Watcher) readEvents(ctx context.Context) error {
 				view.Events = nil // after a reconnect, the history contains these events again
 			}
 			isFirst = false
-			if view.MissingEventsReason = ""; batch.GetDropped() > 0 {
+			view.MissingEventsReason = ""
+			if batch.GetDropped() > 0 {
 				view.MissingEventsReason = "too many events: some are not shown"
 			}
 			view.Events = addEvents(view.Events, batch.GetRecords())
@@ -153,7 +154,8 @@ func (w *Watcher) AskOnce(ctx context.Context) {
 		batch, err = stream.Receive()
 	}
 	w.updateView(func(view *Snapshot) {
-		if view.Events = addEvents(nil, batch.GetRecords()); err != nil {
+		view.Events = addEvents(nil, batch.GetRecords())
+		if err != nil {
 			view.MissingEventsReason = rpc.ErrorText(err)
 		}
 	})

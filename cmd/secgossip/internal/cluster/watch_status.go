@@ -23,7 +23,8 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.updateView(func(view *Snapshot) {
-		if view.Problem = ""; err != nil {
+		view.Problem = ""
+		if err != nil {
 			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
 			return
 		}

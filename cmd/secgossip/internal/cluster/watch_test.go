@@ -15,12 +15,14 @@ func TestWatcherReopensAStreamUnlessAGrantIsMissing(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			opened := 0
 			NewWatcher(nil).keepStreaming(ctx, func(context.Context) error {
-				if opened++; opened == 3 {
+				opened++
+				if opened == 3 {
 					cancel()
 				}
 				return connect.NewError(code, "no").WithRemote()
 			}, func(now *Snapshot, problem string) { now.MissingEventsReason = problem })
-			if cancel(); opened != want {
+			cancel()
+			if opened != want {
 				t.Errorf("after %v: opened %d times, want %d", code, opened, want)
 			}
 		}

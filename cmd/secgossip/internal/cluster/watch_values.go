@@ -96,7 +96,8 @@ func (w *Watcher) askValues(ctx context.Context) bool {
 	}
 	asking.Wait()
 	w.updateView(func(view *Snapshot) {
-		if view.Values, view.HasValues = values, true; s.Operator == nil {
+		view.Values, view.HasValues = values, true
+		if s.Operator == nil {
 			view.ValuesNote = "the progress of other hosts needs a client"
 		}
 	})
@@ -169,7 +170,8 @@ func (v *watchedValue) ApplyAnswers(
 	handlerRoles := make(map[string]bool) // roles of the hosts that have a handler
 	for _, m := range members {
 		answer := cmp.Or(fresh[m.Name], earlier[m.Name])
-		if v.answers[m.Name] = answer; answer != nil && !verdict.LacksValueHandler(answer) {
+		v.answers[m.Name] = answer
+		if answer != nil && !verdict.LacksValueHandler(answer) {
 			handlerRoles[m.Tags[roleTag]] = true
 		}
 	}

@@ -153,7 +153,8 @@ func (p *RunPrinter) printHosts(ctx context.Context, hosts []HostRun, isLast boo
 // PrintBlocked prints why handlers cannot run on the hosts in the state verdict.Blocked.
 func (p *RunPrinter) PrintBlocked(ctx context.Context, states map[string]verdict.State) {
 	nodes := verdict.ListHosts(states, verdict.Blocked)
-	if nodes = nodes[:min(len(nodes), cluster.MaxFailingHosts)]; len(nodes) == 0 {
+	nodes = nodes[:min(len(nodes), cluster.MaxFailingHosts)]
+	if len(nodes) == 0 {
 		return
 	}
 	asked, _ := question.Ask(ctx, p.session.SendQuestion, question.Value{Name: p.name, Nodes: nodes})

@@ -59,7 +59,8 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 	runs := 0
 	for _, c := range current.ListChanges() {
 		if c.Kind == activity.KindEvent && c.State == activity.Done {
-			if runs += len(c.Runs); runs > maxPageRuns {
+			runs += len(c.Runs)
+			if runs > maxPageRuns {
 				view.ChangesNote = "older events that have succeeded everywhere are not shown"
 				continue
 			}

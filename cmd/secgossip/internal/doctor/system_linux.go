@@ -19,7 +19,8 @@ func readFreeSpace(folder string) (free, files uint64, ok bool) {
 	if unix.Statfs(folder, &fs) != nil {
 		return 0, 0, false
 	}
-	if files = fs.Ffree; fs.Files == 0 { // this file system does not limit inodes
+	files = fs.Ffree
+	if fs.Files == 0 { // this file system does not limit inodes
 		files = 1
 	}
 	return fs.Bavail * uint64(fs.Bsize), files, true

@@ -130,7 +130,8 @@ func (r *Rotation) FetchProgress(
 			delete(r.programs, m.Node)
 			continue
 		}
-		if r.programs[m.Node]++; r.isOlderProgram(m.Node) {
+		r.programs[m.Node]++
+		if r.isOlderProgram(m.Node) {
 			members[i].Problem = "skipped: this Go program follows without a report; " +
 				"build it with this version, so that it can store its next certificate"
 		}

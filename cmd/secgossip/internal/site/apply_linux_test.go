@@ -39,7 +39,8 @@ func (a *fakeAgent) Reload() ([]string, error) {
 	if a.onReload != nil {
 		a.onReload()
 	}
-	if a.reloads++; a.reloads == 1 {
+	a.reloads++
+	if a.reloads == 1 {
 		return nil, a.reloadErr
 	}
 	return nil, nil
@@ -63,7 +64,8 @@ func expectReport(t *testing.T, home string, order Order, want Report) Report {
 	t.Helper()
 	got, err := Apply(homedir.Home(home), order, new(fakeAgent))
 	must(t, err)
-	if want.HasAgent = true; want.Copies != "" {
+	want.HasAgent = true
+	if want.Copies != "" {
 		want.Copies = cmp.Or(got.Copies, want.Copies) // the name is random
 	}
 	if !reflect.DeepEqual(got, want) {

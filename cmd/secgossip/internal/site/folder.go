@@ -80,7 +80,8 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 				continue
 			}
 			files = append(files, File{name, content})
-			if size += len(content); size > maxTotalSize {
+			size += len(content)
+			if size > maxTotalSize {
 				return nil, nil, checkFiles(files)
 			}
 		}
@@ -125,7 +126,8 @@ func checkFiles(files []File) error {
 	var problems []error
 	size, isTaken := 0, make(map[string]bool)
 	for _, f := range files {
-		if size += len(f.Content); size > maxTotalSize {
+		size += len(f.Content)
+		if size > maxTotalSize {
 			return fmt.Errorf("with %.200q, the files exceed the limit of %d MiB; "+
 				"install a large program by other means, and name it in config.d", f.Name, maxTotalSize>>20)
 		}

@@ -58,7 +58,8 @@ var errCrash = errors.New("crash")
 // crashAfter returns s with a rename that fails after count calls.
 func (s staging) crashAfter(count int) staging {
 	s.rename = func(from, to string) error {
-		if count--; count < 0 {
+		count--
+		if count < 0 {
 			return errCrash
 		}
 		return os.Rename(from, to)

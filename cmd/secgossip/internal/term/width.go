@@ -26,7 +26,8 @@ func widthOfRune(r rune) int {
 func CutToWidth(line string, width int) string {
 	columns := 0
 	for i, r := range line {
-		if columns += widthOfRune(r); columns > width {
+		columns += widthOfRune(r)
+		if columns > width {
 			return line[:i]
 		}
 	}
@@ -100,7 +101,8 @@ func WriteTableWithin(w io.Writer, rows [][]string, width int) {
 
 // printLine prints a line unless it is blank.
 func printLine(w io.Writer, line string) {
-	if line = strings.TrimRight(line, " "); line != "" {
+	line = strings.TrimRight(line, " ")
+	if line != "" {
 		fmt.Fprintln(w, line)
 	}
 }

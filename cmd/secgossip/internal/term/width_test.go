@@ -16,17 +16,20 @@ func TestTableIsBrokenBetweenColumnsOnANarrowTerminal(t *testing.T) {
 		20: "web-1\n  192.0.2.1:7946\n  alive\nweb-10\n  192.0.2.10:7946\n  failed  stream\n",
 	} {
 		var out strings.Builder
-		if WriteTableWithin(&out, rows, width); out.String() != want {
+		WriteTableWithin(&out, rows, width)
+		if out.String() != want {
 			t.Errorf("%d columns: got\n%s\nwant\n%s", width, out.String(), want)
 		}
 	}
 	var out strings.Builder
 	headed := [][]string{{"NAME", "LAST RUN"}, {"deploy", "never"}}
-	if WriteTableWithin(&out, WithLabels(headed, 16), 16); out.String() != "NAME    LAST RUN\ndeploy  never\n" {
+	WriteTableWithin(&out, WithLabels(headed, 16), 16)
+	if out.String() != "NAME    LAST RUN\ndeploy  never\n" {
 		t.Errorf("a table that fits has lost its headings:\n%s", out.String())
 	}
 	out.Reset()
-	if WriteTableWithin(&out, WithLabels(headed, 15), 15); out.String() != "name: deploy\n  last run: never\n" {
+	WriteTableWithin(&out, WithLabels(headed, 15), 15)
+	if out.String() != "name: deploy\n  last run: never\n" {
 		t.Errorf("cells have no labels:\n%s", out.String())
 	}
 }

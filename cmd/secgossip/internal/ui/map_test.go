@@ -23,7 +23,8 @@ func TestMapPreservesDistances(t *testing.T) {
 	if near, far := apart(0, 3), apart(0, 2); math.Abs(near-0.001) > 1e-6 || math.Abs(far-0.1) > 1e-6 {
 		t.Errorf("neighbours are %v apart, and the others %v", near, far)
 	}
-	if PlaceHosts(all[:1]); all[0].Place.X != 0 {
+	PlaceHosts(all[:1])
+	if all[0].Place.X != 0 {
 		t.Errorf("alone: got %+v, want the middle", all[0].Place)
 	}
 }

@@ -179,7 +179,8 @@ func (p *Page) serveAction(w http.ResponseWriter, r *http.Request) {
 	}
 	answer := make(map[string]string)
 	result, err := p.Do(r.Context(), r.PathValue("action"), input)
-	if answer["result"] = result; err != nil {
+	answer["result"] = result
+	if err != nil {
 		answer["error"] = err.Error()
 	}
 	writeJSON(w, answer)

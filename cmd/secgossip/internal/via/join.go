@@ -43,7 +43,8 @@ func AwaitJoin(ctx context.Context, home homedir.Home) (live int, hasJoined bool
 			}
 			live = count[secgossip.State(secgossip.StatusAlive)]
 			isLast := gone == len(listed.GetMembers())-1 && (isFirst || gone > 0)
-			if hasJoined = live > 1 || isLast; hasJoined && count[secgossip.StateUnseen] == 0 {
+			hasJoined = live > 1 || isLast
+			if hasJoined && count[secgossip.StateUnseen] == 0 {
 				return live, true
 			}
 		}

@@ -119,7 +119,8 @@ func (s *Server) startNode(ctx context.Context, setup Setup, options homedir.Kee
 	if err != nil || state.StartCommand != "" {
 		return state, err
 	}
-	if state.Members, state.HasJoined = AwaitJoin(ctx, s.Home); state.Members > 1 {
+	state.Members, state.HasJoined = AwaitJoin(ctx, s.Home)
+	if state.Members > 1 {
 		agent := connectAgent(s.Home)
 		defer agent.Close()
 		for _, finding := range doctor.CheckReachability(cluster.AskReachability(ctx, agent)) {

@@ -183,7 +183,8 @@ func (a *agent) runCounts(handler string) map[string]int {
 	a.must(err)
 	count := make(map[string]int)
 	for _, line := range lines {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			count[line]++
 		}
 	}

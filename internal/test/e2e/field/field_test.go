@@ -30,7 +30,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if skipReason = lab.WhyNoNetworks(context.Background()); skipReason == "" {
+	skipReason = lab.WhyNoNetworks(context.Background())
+	if skipReason == "" {
 		// Run all tests at once regardless of the CPU count, because they mostly wait.
 		if err := flag.Set("test.parallel", "16"); err != nil {
 			panic(err)
@@ -301,7 +302,8 @@ func (f *field) awaitHandlers() {
 			if err != nil {
 				return err
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				return fmt.Errorf("handlers of %s have run for %q, want %q", h.name, got, want)
 			}
 		}

@@ -75,7 +75,8 @@ func TestEventsGetThroughWhereThePathIsTooNarrow(t *testing.T) {
 	f.checkEventsArrive("short")
 	f.checkEventsArrive(strings.Repeat("long ", 100))
 	shown, err := f.Ask(t.Context(), operator, a.Node, "members", "--detailed", "--name", "b")
-	if f.check(err); !strings.Contains(shown, "Path: stream (udp is blocked)") {
+	f.check(err)
+	if !strings.Contains(shown, "Path: stream (udp is blocked)") {
 		t.Errorf("members --detailed shows %q, want that b is reached by stream", shown)
 	}
 

@@ -106,7 +106,8 @@ signal.pause()'
 		t.Errorf("the other hosts have restarted their service: got %s, want %s", now, before)
 	}
 	all, failed := count()
-	if t.Logf("%d of %d requests failed", failed, all); all == 0 || failed > 0 {
+	t.Logf("%d of %d requests failed", failed, all)
+	if all == 0 || failed > 0 {
 		t.Errorf("%d of %d requests failed, want none", failed, all)
 	}
 }

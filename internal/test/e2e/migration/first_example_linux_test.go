@@ -23,7 +23,8 @@ func TestPastedFixesLetAHandlerWriteItsFile(t *testing.T) {
 		t.Helper()
 		h.must(lab.Await(t.Context(), func(context.Context) error {
 			text, _ := os.ReadFile(path) // the file may not exist yet
-			if match = regexp.MustCompile(pattern).FindString(string(text)); match == "" {
+			match = regexp.MustCompile(pattern).FindString(string(text))
+			if match == "" {
 				return fmt.Errorf("%s has %q, want %s", path, text, pattern)
 			}
 			return nil

@@ -37,7 +37,8 @@ func TestUpgradeLosesNoEvent(t *testing.T) {
 		secgossip install packages --via `+allLogins+`; code=$?; touch stop; wait; (exit $code)`,
 		`upgraded from \S+ to \S+ \(deb\)`, `upgraded from \S+ to \S+ \(rpm\)`, `upgraded from \S+ to \S+ \(tar\)`)
 	fired := strings.Fields(f.laptop.MustRun("sh", "-c", "cd; cat fired"))
-	if t.Logf("%d events were fired", len(fired)); len(fired) == 0 {
+	t.Logf("%d events were fired", len(fired))
+	if len(fired) == 0 {
 		t.Fatal("got no event, want some")
 	}
 	for _, m := range hosts {

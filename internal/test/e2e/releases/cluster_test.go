@@ -116,7 +116,8 @@ func (c *cluster) awaitEvents() {
 			if err != nil {
 				return err
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				return fmt.Errorf("the handler of %s ran for %q, want %q", n.Name, got, want)
 			}
 		}

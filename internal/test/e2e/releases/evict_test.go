@@ -36,7 +36,8 @@ func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 	var view struct {
 		AcceptedBy []string `json:"accepted_by"`
 	}
-	if c.must(json.Unmarshal([]byte(said), &view)); !slices.Equal(view.AcceptedBy, []string{"web-3"}) {
+	c.must(json.Unmarshal([]byte(said), &view))
+	if !slices.Equal(view.AcceptedBy, []string{"web-3"}) {
 		t.Errorf("got %+v, want web-3", view)
 	}
 	c.nodes = slices.Delete(c.nodes, 1, 2)

@@ -54,7 +54,8 @@ func TestWindowsBuild(t *testing.T) {
 	t.Run("files", func(t *testing.T) {
 		argv := append(slices.Clone(wrapper), filepath.Join(*programs, "disk.test.exe"), "-test.v", "-test.short")
 		out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
-		if t.Logf("%s", out); err != nil {
+		t.Logf("%s", out)
+		if err != nil {
 			t.Error(err)
 		}
 	})

@@ -23,7 +23,8 @@ const module = "github.com/secgossip/secgossip"
 func main() {
 	log.SetFlags(0)
 	hasMarks := flag.Bool("marks", false, "record the code that each run reaches, for the simulator's flag -choose")
-	if flag.Parse(); flag.NArg() != 1 {
+	flag.Parse()
+	if flag.NArg() != 1 {
 		log.Fatal("usage: build [-marks] FOLDER")
 	}
 	if err := compileSimulator(flag.Arg(0), *hasMarks); err != nil {
@@ -79,7 +80,8 @@ func linkGoRoot(folder string) (string, error) {
 func (o *overlay) writeFiles(folder string) (string, error) {
 	replace := make(map[string]string)
 	for path, text := range o.texts {
-		if replace[path] = ""; text == "" {
+		replace[path] = ""
+		if text == "" {
 			continue
 		}
 		name := strings.ReplaceAll(strings.TrimPrefix(path, o.goRoot+"/"), "/", "-") + ".txt"

@@ -184,7 +184,8 @@ func (e entry) get() *inode { return e.folder.entries[e.name] }
 // set makes the name refer to n, or removes the name if n is nil. It returns a function that undoes that.
 func (e entry) set(n *inode) (undo func()) {
 	former := e.get()
-	if e.folder.entries[e.name] = n; n == nil {
+	e.folder.entries[e.name] = n
+	if n == nil {
 		delete(e.folder.entries, e.name)
 	}
 	return func() { e.set(former) }

@@ -73,13 +73,15 @@ func (p *Process) Pwrite(fd int, data []byte, offset int64) (count int, err erro
 		return 0, syscall.EBADF
 	}
 	if offset < 0 {
-		if offset = f.offset; f.flags&syscall.O_APPEND != 0 {
+		offset = f.offset
+		if f.flags&syscall.O_APPEND != 0 {
 			offset = int64(len(f.inode.data))
 		}
 		defer func() { f.offset = offset + int64(count) }()
 	}
 	p.Machine.Disk.announceChange("write", f.name)
-	if count = p.Machine.Disk.writePages(f.inode, data, int(offset)); count == 0 && len(data) > 0 {
+	count = p.Machine.Disk.writePages(f.inode, data, int(offset))
+	if count == 0 && len(data) > 0 {
 		return 0, syscall.ENOSPC
 	}
 	if f.flags&syscall.O_DSYNC != 0 {
@@ -158,7 +160,8 @@ func (p *Process) Flock(fd, how int) error {
 		return syscall.EBADF
 	}
 	f.unlock()
-	if how &^= syscall.LOCK_NB; how == syscall.LOCK_UN {
+	how &^= syscall.LOCK_NB
+	if how == syscall.LOCK_UN {
 		return nil
 	}
 	for _, held := range f.inode.locks {

@@ -32,7 +32,8 @@ func (p *Process) locateEntry(folderFD int, name string) (entry, error) {
 		if !hasMore {
 			return entry{folder, first}, nil
 		}
-		if folder, rest = folder.entries[first], after; folder == nil {
+		folder, rest = folder.entries[first], after
+		if folder == nil {
 			return entry{}, syscall.ENOENT
 		} else if !folder.isFolder() {
 			return entry{}, syscall.ENOTDIR

@@ -51,7 +51,8 @@ var unansweredReasons = map[reply.Kind][2]string{
 func describeUnanswered(r client.Reply) (view unansweredView, text string) {
 	reason := unansweredReasons[r.Kind]
 	view = unansweredView{Node: r.Node, Reason: reason[0], Detail: string(r.Payload)}
-	if text = reason[1]; view.Detail != "" {
+	text = reason[1]
+	if view.Detail != "" {
 		text += ": " + term.SafeText(view.Detail)
 	}
 	return view, text
@@ -106,7 +107,8 @@ func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck
 			e.PrintText("Query '%s' dispatched", req.Name)
 		},
 		Replied: func(r client.Reply) {
-			switch hasReply = true; r.Kind {
+			hasReply = true
+			switch r.Kind {
 			case client.Ack:
 				view.Acks = append(view.Acks, r.Node)
 				e.PrintText("Ack from '%s'", term.SafeText(r.Node))

@@ -83,7 +83,8 @@ func (p *rolloutPrinter) runOf(h client.RolloutHost) console.HostRun {
 func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
 	p.env.RecordChange("the rollout of %s has begun, and starts no further step", p.name)
 	run := p.runOf(h)
-	if p.output.NoteRun(run); !run.MayBeActive() && verdict.State(h.Verdict) != verdict.Unconfirmed {
+	p.output.NoteRun(run)
+	if !run.MayBeActive() && verdict.State(h.Verdict) != verdict.Unconfirmed {
 		p.output.Print(fmt.Sprintf("%s  %-6s %4.1f s", term.SafeText(h.Node), h.State, h.Duration.Seconds()))
 		p.output.PrintRuns(ctx, []console.HostRun{run})
 	}

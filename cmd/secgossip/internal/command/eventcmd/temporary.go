@@ -35,7 +35,8 @@ func prepareVanishedNote(ctx context.Context, e *cli.Env, s *session.Session, na
 	begun := time.Now()
 	return func() {
 		isOld := time.Since(begun) > maxVanishedAge
-		if early.Wait(); isOld {
+		early.Wait()
+		if isOld {
 			fetch()
 		}
 		if names := listed.GetVanishedNodes(); len(names) > 0 {

@@ -31,7 +31,8 @@ func awaitValue(
 	hosts, err := s.WaitValue(ctx, value, wait.limit)
 	// On the host socket, follow a replaced value, because a deploy may happen while the host boots.
 	for s.Operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
-		if value, _ = s.Get(ctx, view.Name); value == nil {
+		value, _ = s.Get(ctx, view.Name)
+		if value == nil {
 			break
 		}
 		*view = *NewValueView(value)
@@ -55,7 +56,8 @@ func awaitValue(
 	noteVanished()
 	states, runID := make(map[string]verdict.State), view.ID
 	for _, h := range hosts {
-		if states[h.Node] = verdict.State(h.Verdict); h.State == client.StateFailed {
+		states[h.Node] = verdict.State(h.Verdict)
+		if h.State == client.StateFailed {
 			runID = h.ValueID // another job may have set the same text
 		}
 	}

@@ -57,7 +57,8 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 		safeValue := safeValueView{
 			Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC(),
 		}
-		if safeValue.EvictedBy = string(value.EvictedBy); safeValue.Value != "" && safeValue.EvictedBy == "" {
+		safeValue.EvictedBy = string(value.EvictedBy)
+		if safeValue.Value != "" && safeValue.EvictedBy == "" {
 			safeValue.Command = (&eventcmd.ValueView{Name: safeValue.Name, Value: safeValue.Value}).SetCommand()
 		}
 		view.SafeValues = append(view.SafeValues, safeValue)

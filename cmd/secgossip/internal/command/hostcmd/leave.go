@@ -29,7 +29,8 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 		Example: "  secgossip leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallWith(cmd.Context(), c.connect, func(ctx context.Context, s *session.Session) error {
-				if announceHost(e, s, "stopping"); s.IsClientOnly {
+				announceHost(e, s, "stopping")
+				if s.IsClientOnly {
 					e.Warn("to bring that host back, run {} there, and then {} with the address of a member",
 						problem.OnOther("systemctl start secgossip"),
 						problem.OnOther("secgossip --rpc-addr {1} join ADDRESS", session.FirstAgentOf(s.Agents)))

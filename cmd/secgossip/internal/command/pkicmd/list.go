@@ -124,7 +124,8 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 		}
 		return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind)
 	})
-	if view.SilentKeepers = answer.GetSilent(); len(view.SilentKeepers) > 0 {
+	view.SilentKeepers = answer.GetSilent()
+	if len(view.SilentKeepers) > 0 {
 		return "these keepers did not answer: " + term.SafeText(strings.Join(view.SilentKeepers, ", "))
 	}
 	if answer.GetIsPartial() {

@@ -84,7 +84,8 @@ func restoreHome(ctx context.Context, e *cli.Env, home homedir.Home, order homed
 	var missing *missingSettings
 	if restored.Node != "" {
 		own = readRestoredSettings(home)
-		if missing = findMissingSettings(ctx, e, string(restored.Node), own); missing != nil {
+		missing = findMissingSettings(ctx, e, string(restored.Node), own)
+		if missing != nil {
 			view["missing"] = missing
 		}
 	}

@@ -26,7 +26,8 @@ func initVia(
 	ctx context.Context, e *cli.Env, home homedir.Home, destination string,
 	req homedir.InitRequest, first settings.InitialConfig, passphrase prompt.NewSource,
 ) error {
-	if req.RPCAddr = e.RPCAddr; strings.HasPrefix(e.RPCAddr, ":") {
+	req.RPCAddr = e.RPCAddr
+	if strings.HasPrefix(e.RPCAddr, ":") {
 		req.RPCAddr, first.RPCAddr = "", e.RPCAddr
 	}
 	agents, err := homedir.ParseAgents(req.RPCAddr)

@@ -161,7 +161,8 @@ func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 			view := auditView{Witnesses: []string{}}
 			hashes := make(map[uint64]audit.Hash)
 			node, head, err := readAudit(e, func(r audit.Record, hash audit.Hash) error {
-				if view.Records++; view.FirstNumber == 0 {
+				view.Records++
+				if view.FirstNumber == 0 {
 					view.FirstNumber = r.Number
 				}
 				hashes[r.Number] = hash

@@ -104,7 +104,8 @@ func followOwnLinks(path string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if path = target; !filepath.IsAbs(target) {
+		path = target
+		if !filepath.IsAbs(target) {
 			path = filepath.Join(folder, target)
 		}
 	}

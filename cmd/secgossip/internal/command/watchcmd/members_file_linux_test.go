@@ -46,7 +46,8 @@ func TestListKeepsItsACLAndGainsNoOther(t *testing.T) {
 	for file, want := range map[string][]byte{with: aclWithReader(), without: nil} {
 		got := make([]byte, 256)
 		size, _ := unix.Getxattr(file, aclAttribute, got)
-		if got = got[:max(size, 0)]; !bytes.Equal(got, want) {
+		got = got[:max(size, 0)]
+		if !bytes.Equal(got, want) {
 			t.Errorf("%s has the ACL %x, want %x", file, got, want)
 		}
 	}

@@ -49,7 +49,8 @@ func printTop(ctx context.Context, e *cli.Env, s *session.Session, w *cluster.Wa
 	var refusal error
 	if first := w.Snapshot(); first.MembersNote != "" || first.KeysNote != "" {
 		_, _, err := cluster.ReadHealth(ctx, s)
-		if refusal = s.ExplainCallError(err); refusal != nil && e.JSON {
+		refusal = s.ExplainCallError(err)
+		if refusal != nil && e.JSON {
 			return refusal
 		}
 	}
