@@ -17,7 +17,7 @@ import (
 )
 
 // FlagError converts a flag error to a usage error, with a hint for a typo or a missing dash. After the first
-// argument, flags need two dashes; see normalizeFlags.
+// argument, flags need two dashes.
 func FlagError(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	wrong := fmt.Errorf("%w: %w", session.ErrUsage, err)

@@ -24,12 +24,12 @@ func (e *Env) Connect() (*session.Session, error) {
 	return e.openSession(e.RPCAddr, e.isForCluster)
 }
 
-// ConnectTo is like Env.Connect, with addr in the place of --rpc-addr. Hints still repeat only the user's flags.
+// ConnectTo is like Connect, with addr in the place of --rpc-addr. Hints still repeat only the user's flags.
 func (e *Env) ConnectTo(addr string) (*session.Session, error) {
 	return e.openSession(addr, e.isForCluster)
 }
 
-// ConnectToAnyAgent is like Env.Connect, but may use any agent of the client in every command.
+// ConnectToAnyAgent is like Connect, but may use any agent of the client in every command.
 func (e *Env) ConnectToAnyAgent() (*session.Session, error) {
 	return e.openSession(e.RPCAddr, true)
 }
@@ -86,7 +86,7 @@ func (e *Env) openSession(namedAddr string, isForCluster bool) (*session.Session
 	return s, nil
 }
 
-// ConnectWithSocket is like connect. Use it for calls that the agent also allows on its local Unix socket.
+// ConnectWithSocket is like Connect. Use it for calls that the agent also allows on its local Unix socket.
 // The session uses that socket if the home has no usable client, or if the client is not an admin.
 func (e *Env) ConnectWithSocket() (*session.Session, error) {
 	s, err := e.Connect()

@@ -52,7 +52,7 @@ func (e *Env) Home() (homedir.Home, error) {
 	return home, err
 }
 
-// ClientHome is like home, but only records an obstacle that does not affect a client.
+// ClientHome is like Home, but only records an obstacle that does not affect a client.
 func (e *Env) ClientHome() (homedir.Home, error) {
 	if err := e.HardenProcess(); err != nil {
 		return "", err

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// SettingsOfSerf translates the agent flags that only Serf has into settings; see normalizeFlags.
+// SettingsOfSerf translates the agent flags that only Serf has into settings.
 func SettingsOfSerf(e *cli.Env, home homedir.Home) (settings.Values, error) {
 	if len(e.SerfFlags) == 0 {
 		return nil, nil

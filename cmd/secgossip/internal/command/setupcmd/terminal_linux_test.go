@@ -46,7 +46,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 		},
 		"passphrase": func() error {
 			_, err := e.Prompter.ReadPassphrase(t.Context(), "", "")
-			e.Prompter.DiscardTypedInput() // runIn does this after an error
+			e.Prompter.DiscardTypedInput() // ReportOutcome does this after an error
 			return err
 		},
 	} {
