@@ -38,6 +38,33 @@ func TestAgeOfACorrectionCountsFromTheFirstList(t *testing.T) {
 	})
 }
 
+func TestTimeAtThePromptReadmitsNoHost(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		s := c.steal()
+		age := time.Since(s.safeUntil)
+		time.Sleep(2 * age) // the operator reads the plan
+		s.recoverFrom(s.x, Theft{Name: "k", Since: s.safeUntil})
+
+		s.x.node.SaveRecords()
+		trust := s.trust()
+		known := private.Get(ReadSavedState(s.x.state, trust, time.Now()))
+		theft := Theft{Name: "k", Since: time.Now().Add(-age)}
+		theft.LocalCredential = must(trust.ReadVerified(s.x.identity.Credential))(t)
+		options := rootplan.Options{TypedAt: time.Now(), IsAge: true}
+		_, err := known.PlanRecovery(theft, options, time.Now())
+		if !errors.Is(err, ErrTheft) || !strings.Contains(err.Error(), "back in") {
+			t.Errorf("got %v, want a refusal for the attacker's hosts", err)
+		}
+		theft.Stay = []string{"node"}
+		theft.Without = []pki.Name{"keeper"}
+		plan := must(known.PlanRecovery(theft, options, time.Now()))(t)
+		if got, want := describePlan(plan), "a b node x y |"; !strings.HasPrefix(got, want) {
+			t.Errorf("with a decision on each host: got the plan %q, want %q", got, want)
+		}
+	})
+}
+
 func TestStayNeedsTheKeyIfAnotherHostHasTakenTheName(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

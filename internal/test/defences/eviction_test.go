@@ -209,6 +209,13 @@ var evictionRemovals = []removal{
 		new:     "",
 	},
 	{
+		id: "K27", effect: "the time at the first prompt readmits the attacker's hosts",
+		file: "secgossip/internal/recovery/recovery.go", test: "TestTimeAtThePromptReadmitsNoHost",
+		testDir: "secgossip",
+		old:     "p.checkAgeReadmitsNoNode(); err != nil",
+		new:     "p.checkAgeReadmitsNoNode(); false",
+	},
+	{
 		id: "K27", effect: "a repeated age readmits the attacker's hosts",
 		file: "secgossip/internal/recovery/recovery.go", test: "TestAgeOfACorrectionCountsFromTheFirstList",
 		testDir: "secgossip",

@@ -185,7 +185,8 @@ var defences = map[string]string{
 		"TestRenewalCopiesNothingThatAnEndedKeyHasForged TestStoredEvictionDoesNotCountWithAnEndedKey " +
 		"TestCertificateOfAnEndedKeyDoesNotExtendAClient TestRandomThefts",
 	"K26": "TestTrustListEndsAllValues TestPlanOffersNoValueOfAnEvictedClient",
-	"K27": "TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns TestAgeOfACorrectionCountsFromTheFirstList",
+	"K27": "TestTimeAtThePromptReadmitsNoHost " +
+		"TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns TestAgeOfACorrectionCountsFromTheFirstList",
 	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
 	"K29": "TestFalseRefusalsGetFewSignaturesForAValue " +
 		"TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
