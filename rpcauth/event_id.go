@@ -14,10 +14,10 @@ import (
 //
 // Clients of earlier releases draw all 16 bytes at random.
 const (
-	idMarker       uint32 = 0x5ec9051d
-	idMarkerOffset        = 7
-	idHashOffset          = 11
-	idHashSize            = 4
+	idMarker       = 0x5ec9051d
+	idMarkerOffset = 7
+	idHashOffset   = 11
+	idHashSize     = 4
 )
 
 // bindEventID writes the marker and the hash of the client's key into a random id.
