@@ -14,11 +14,13 @@ import (
 //
 // Clients of earlier releases draw all 16 bytes at random.
 const (
-	idMarker       = 0x5ec9051d
 	idMarkerOffset = 7
 	idHashOffset   = 11
 	idHashSize     = 4
 )
+
+// idMarker distinguishes an id that names its client from a random id.
+const idMarker uint32 = 0x5ec9051d
 
 // bindEventID writes the marker and the hash of the client's key into a random id.
 func bindEventID(id []byte, client ed25519.PublicKey) {

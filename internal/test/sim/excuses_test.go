@@ -21,7 +21,7 @@ func TestEachExcuseQuotesTheManual(t *testing.T) {
 	}
 	for _, quote := range quotes {
 		paths, _ := filepath.Glob("../../../docs/*/" + quote[1]) // the pattern is valid
-		if len(paths) > 1 { // a guide may have the name of a page of the reference
+		if len(paths) > 1 {                                      // a guide may have the name of a page of the reference
 			paths, _ = filepath.Glob("../../../docs/reference/" + quote[1])
 		}
 		if len(paths) != 1 {
