@@ -204,9 +204,9 @@ func (view *theftView) show(w io.Writer, e *cli.Env) {
 		view.showRootKey(w, e)
 	}
 	if view.since == "" {
-		fmt.Fprintln(w, "If one of these hosts is the attacker's, run the command again without its name.")
+		fmt.Fprintln(w, "If a host that stays is the attacker's, run the command again without its name.")
 	} else {
-		fmt.Fprintf(w, "If one of these hosts is the attacker's, run the command again with an earlier time than %s.\n",
+		fmt.Fprintf(w, "If a host that stays is the attacker's, run the command again with an earlier time than %s.\n",
 			view.since)
 	}
 	fmt.Fprintln(w, e.Hint("The hosts need some seconds to connect again and to change the gossip key: {}",
