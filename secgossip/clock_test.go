@@ -86,6 +86,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 			if got := a.node.ActingKeeper() + d.node.ActingKeeper(); got != "aa" {
 				t.Errorf("when a's clock is right a and d report %q as the acting keeper, want a", got)
 			}
+			c.rotate(a)
 			c.wantConverged(a, b, d)
 			for what, want := range map[string]int{`msg="the clock of this host is wrong`: 1, `msg="the clock is right again"`: 1} {
 				if got := len(lines(log, what)); got != want {

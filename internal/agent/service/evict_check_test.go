@@ -30,20 +30,26 @@ type runnerWithoutInvitations struct{ Runner }
 
 func (runnerWithoutInvitations) Invitations() []link.Invitation { return nil }
 
-// evictAlice evicts the client alice with her guests at a keeper that has these enrollments.
-func evictAlice(t *testing.T, list func() enrollments.List) *secgossipv1.RevokeResponse {
+// startListingKeeper returns the service of a keeper that has these enrollments.
+func startListingKeeper(t *testing.T, list func() enrollments.List) *service {
 	c := newTestClients(t)
 	node := c.startKeeper()
-	s := New(Config{
+	return New(Config{
 		Node: node, Trust: c.trust, Context: t.Context(),
 		Process: listingProcess{list: list}, Runner: runnerWithoutInvitations{},
 		Evictions: evictions.Open(evictions.Config{Node: node, ListKeepers: func() []string { return nil }}),
 	}).(*service)
+}
+
+// evictAlice evicts the client alice with her guests.
+func evictAlice(t *testing.T, s *service) *secgossipv1.RevokeResponse {
 	r := newTestEnrollments(t).newRevocation(secgossip.VerbEvict, "alice")
 	r.isClient, r.withInvited = true, true
 	s.askKeepersForEnrollments(r, s.fetchQuickly)
 	answer, err := s.revokeTarget(t.Context(), r)
-	c.failOnError(err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return answer
 }
 
@@ -57,7 +63,7 @@ func TestEvictionRepeatsWhileGuestsInvite(t *testing.T) {
 	const total = 6
 	past := time.Now().Add(-time.Hour)
 	all := enrollments.List{newClientEntry("alice", "alice", past)}
-	answer := evictAlice(t, func() enrollments.List {
+	keeper := startListingKeeper(t, func() enrollments.List {
 		if name, last := fmt.Sprint("guest-", len(all)), all[len(all)-1]; len(all) < total {
 			guest := newClientEntry(name, name, past)
 			guest.Inviter, guest.InviterKey = last.Name, last.Key[:]
@@ -65,6 +71,7 @@ func TestEvictionRepeatsWhileGuestsInvite(t *testing.T) {
 		}
 		return all
 	})
+	answer := evictAlice(t, keeper)
 	if got := len(answer.GetRevocations()); got != total || len(answer.GetCheck().GetSurvivors()) > 0 {
 		t.Errorf("got %d revocations and the check %v, want %d and no survivor", got, answer.GetCheck(), total)
 	}
@@ -75,8 +82,13 @@ func TestKeysWithoutRoomAreNamedAndDoNotProtectTheName(t *testing.T) {
 	for i := range 1100 {
 		all = append(all, newClientEntry("alice", fmt.Sprint(i), time.Now().Add(time.Hour)))
 	}
-	answer := evictAlice(t, func() enrollments.List { return all })
+	keeper := startListingKeeper(t, func() enrollments.List { return all })
+	answer := evictAlice(t, keeper)
 	if got := len(answer.GetCheck().GetSurvivors()); got != len(all) || len(answer.GetRevocations()) != 1 {
 		t.Errorf("got %d survivors and %d revocations, want %d and 1", got, len(answer.GetRevocations()), len(all))
+	}
+	all = all[:3]
+	if got := evictAlice(t, keeper).GetCheck().GetSurvivors(); len(got) > 0 || !all[0].IsRevoked(keeper.Trust) {
+		t.Errorf("got the survivors %v after a repetition with room, want that all keys are revoked", got)
 	}
 }

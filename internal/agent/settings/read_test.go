@@ -63,6 +63,10 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 				if refused := err != nil; refused != (test.want == 0) || !refused && len(settings.itemsOf("handlers")) != max(0, test.want) {
 					t.Errorf("got %d handlers and %v, want %d", len(settings.itemsOf("handlers")), err, test.want)
 				}
+				write(whole)
+				if settings, err := f.Reread(); err != nil || len(settings.itemsOf("handlers")) != 2 {
+					t.Errorf("got %+v (%v) when the file is whole again, want 2 handlers", settings, err)
+				}
 			})
 		})
 	}

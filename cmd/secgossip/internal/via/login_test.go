@@ -138,3 +138,17 @@ func TestSSHGetsTheTimeoutAndForwardsNoCredential(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginSucceedsAfterAnUpgrade(t *testing.T) {
+	login, prompter := Login{Destination: "web"}, &prompt.Prompter{Stderr: io.Discard}
+	installPrograms(t, map[string]string{"id": "echo 0", "secgossip": "exit 2"})
+	if _, err := Connect(t.Context(), login, time.Second, prompter); !strings.Contains(fmt.Sprint(err), "is too old") {
+		t.Fatalf("got %v, want a program that is too old", err)
+	}
+	installPrograms(t, map[string]string{"id": "echo 0", "secgossip": "echo " + greeting + "; read -r request; echo {}"})
+	host, err := Connect(t.Context(), login, time.Second, prompter)
+	if err != nil {
+		t.Fatalf("got %v after the upgrade, want a session", err)
+	}
+	host.Close()
+}
