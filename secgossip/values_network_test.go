@@ -273,5 +273,8 @@ func TestForwardedValueIsUnconfirmedAfterASilentKeeper(t *testing.T) {
 		if !errors.Is(err, ErrValueUnconfirmed) {
 			t.Errorf("got %+v, %v; want ErrValueUnconfirmed", result, err)
 		}
+		alice.setValue(b, "deploy", "v2")
+		c.settle()
+		c.wantValues("after the user has repeated the command", "deploy=v2", k, b)
 	})
 }

@@ -61,6 +61,10 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 	for _, name := range []string{"alice", "bob"} {
 		c.must(c.oldCommands.IssueClient(t.Context(), "web-1", name, "members:read"))
 	}
+	_, failure := c.Ask(t.Context(), "web-1", keeper, "evict", "alice")
+	if !strings.Contains(fmt.Sprint(failure), "run it again with --client") {
+		t.Errorf("got %v, want a hint to repeat the command with --client", failure)
+	}
 	c.ask(keeper, "evict", "--client", "alice")
 	c.checkRefused("alice", keeper)
 	if said, err := c.Ask(t.Context(), "web-1", keeper, "evict", "bob", "--with-invited"); err == nil {
