@@ -26,7 +26,7 @@ func TestHostsAreUpgradedOneByOne(t *testing.T) {
 
 		c.checkProtocols(newer, old, today, old)
 		status := c.ask(newer, "status")
-		for _, want := range []string{"not available on web-1, web-3 (older version): ", "next: upgrade secgossip on web-1, web-3"} {
+		for _, want := range []string{"not available on web-1, web-3 (older version): ", "web-2 suggests: upgrade secgossip on web-1, web-3"} {
 			if old != today && !strings.Contains(status, want) {
 				t.Errorf("status prints %q, want %q in it", status, want)
 			}
