@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -79,15 +80,18 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 					t.Fatal("there is no network process")
 				}
 				ctx, cancel := context.WithCancel(t.Context())
-				firing := make(chan struct{})
+				firing, firstEnded := make(chan struct{}), make(chan struct{})
+				noteEnd := sync.OnceFunc(func() { close(firstEnded) })
 				go func() {
 					defer close(firing)
 					for ctx.Err() == nil {
 						// The command fails if the agent is killed meanwhile.
 						_, _ = l.Ask(ctx, n.Name, n, "--timeout", "5s", "event", "--coalesce=false", "note", fmt.Sprintf("%d\n", fired.Add(1)))
+						noteEnd()
 					}
 				}()
-				// Kill at a random moment.
+				// Kill at a random moment after the first command, which a busy machine may delay.
+				<-firstEnded
 				time.Sleep(time.Duration(chance.IntN(300)) * time.Millisecond)
 				victim := []int{runner, network}[round%2]
 				must(t, syscall.Kill(victim, syscall.SIGKILL))
