@@ -17,7 +17,7 @@ siege: ## Measure real agents under attack (also in bench)
 rotations: ## Measure rotations of 3, 30 and 100 real agents (also in bench)
 	$(GO) test -run '^$$' -bench . -benchtime 1x $(BENCHFLAGS) ./internal/test/e2e/rotations
 
-# Up to 300 nodes take some five minutes of a processor, up to 500 twenty, and a thousand more than
+# Up to 300 nodes take about 15 minutes of a processor and 6 GB, and a thousand more than
 # an hour and 15 GB: make figures CROWD=1000
 # Each node syncs its files to disk. Where that is slow, have them in memory: TMPDIR=/dev/shm
 # The tests run one at a time, because one test measures the memory of the process.
