@@ -120,8 +120,8 @@ func (w *endedWorld) renewals(h *host, o offer) [][]byte {
 	return all
 }
 
-// write sends frames with the content of an offer, as node h. It ignores errors, because a may close at any time.
-func (w *endedWorld) write(conn net.Conn, h *host, o offer, kinds ...wire.FrameType) {
+// writeFrames sends the content of an offer, as node h. It ignores errors, because a may close at any time.
+func (w *endedWorld) writeFrames(conn net.Conn, h *host, o offer, kinds ...wire.FrameType) {
 	hello := wire.Hello{Purpose: wire.PurposeGossip, Record: w.recordOf(h), Time: time.Now()}
 	bodies := map[wire.FrameType][]byte{
 		wire.FrameHello:            must(hello.Append(nil))(w.t),

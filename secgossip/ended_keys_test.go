@@ -93,8 +93,8 @@ var waysIn = map[string]func(w *endedWorld, o offer){
 	"listener": func(w *endedWorld, o offer) {
 		for _, from := range w.nodes {
 			w.dialAs(from, func(conn net.Conn) {
-				w.write(conn, from, o, wire.FrameHello, wire.FrameTrustLists, wire.FrameRevocationDigest)
-				w.write(conn, from, o, membershipFrames...)
+				w.writeFrames(conn, from, o, wire.FrameHello, wire.FrameTrustLists, wire.FrameRevocationDigest)
+				w.writeFrames(conn, from, o, membershipFrames...)
 			})
 			for _, request := range w.renewals(from, o) {
 				w.dialAs(from, func(conn net.Conn) { _ = wire.WriteFrame(conn, wire.FrameRenewal, request) })
@@ -106,12 +106,13 @@ var waysIn = map[string]func(w *endedWorld, o offer){
 			for _, code := range []wire.RefusalCode{wire.RefusedRevoked, wire.RefusedUnlisted} {
 				w.answerAs(as, func(conn net.Conn) {
 					_ = wire.WriteRefusal(conn, code)
-					w.write(conn, as, o, append(membershipFrames, wire.FrameTrustDigest, wire.FrameTrustLists)...)
+					w.writeFrames(conn, as, o, append(membershipFrames, wire.FrameTrustDigest, wire.FrameTrustLists)...)
 				})
 			}
 			w.answerAs(as, func(conn net.Conn) {
-				w.write(conn, as, o, wire.FrameHello, wire.FrameRevocationDigest, wire.FrameTrustDigest, wire.FrameTrustLists)
-				w.write(conn, as, o, membershipFrames...)
+				w.writeFrames(conn, as, o,
+					wire.FrameHello, wire.FrameRevocationDigest, wire.FrameTrustDigest, wire.FrameTrustLists)
+				w.writeFrames(conn, as, o, membershipFrames...)
 			})
 		}
 	},

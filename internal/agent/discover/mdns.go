@@ -54,7 +54,7 @@ func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (stop
 	if err != nil {
 		return nil, fmt.Errorf("mdns: %w", err)
 	}
-	return r.close, nil
+	return r.closeSockets, nil
 }
 
 // queryTimeout is how long Query waits for mDNS responses.

@@ -61,8 +61,8 @@ func (r *responder) joinGroup(network, address string) error {
 	return nil
 }
 
-// close closes the sockets, and waits for their goroutines.
-func (r *responder) close() (err error) {
+// closeSockets closes the sockets, and waits for their goroutines.
+func (r *responder) closeSockets() (err error) {
 	for _, conn := range r.conns {
 		err = errors.Join(err, conn.Close())
 	}

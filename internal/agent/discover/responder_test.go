@@ -76,7 +76,7 @@ func TestResponderAnswersOnlyItsGroupOnItsInterface(t *testing.T) {
 			t.Errorf("%s: got %d bytes, want an answer: %t", test.name, size, test.isAnswered)
 		}
 		peer.Close()
-		r.close()
+		r.closeSockets()
 	}
 }
 
