@@ -26,7 +26,7 @@ func runAfterStep(step trustlist.Step) {
 
 // Threat K30: the first run is killed while the thief's root key works, and the second run may be killed after that.
 func TestEmergencyCanStopAfterEachStep(t *testing.T) {
-	script := template.Must(template.ParseFiles("testdata/theft_stopped.txtar"))
+	script := template.Must(template.ParseFiles("testdata/evict_stolen_stopped.txtar"))
 	folder := t.TempDir()
 	for _, row := range []struct {
 		First, Second trustlist.Step

@@ -38,7 +38,7 @@ var symptoms = map[string]string{
 	"Permission denied, Read-only file system":               "TestSymptomsHaveTheCausesOfTheManual",
 	"no new privileges, Interactive authentication required": "TestSymptomsHaveTheCausesOfTheManual TestNotesDescribeRefusedWork",
 	"socket: Operation not permitted, curl exits with 7":     "TestSymptomsHaveTheCausesOfTheManual",
-	"peer rejected": "TestScripts/revoke",
+	"peer rejected": "TestScripts/evict_node",
 	// Other log messages.
 	"unauthenticated traffic rejected":         "TestSymptomsHaveTheCausesOfTheManual",
 	"state file damaged, renamed to .bad":      "TestScripts/state",

@@ -14,8 +14,9 @@ import (
 // DefaultTimeout is how long commands wait for the agent.
 const DefaultTimeout = 10 * time.Second
 
-// Env holds the standard streams, the global flags and the state that all commands share. Package main sets the
-// exported fields. A command that needs another address or timeout passes it to a method such as ConnectTo.
+// Env holds the standard streams, the global flags and the state that all commands share. Package main and the flags
+// set the exported fields before a command runs. Only `agent` then replaces Stderr, with its log. A command that needs
+// another address or timeout passes it to a method such as ConnectTo.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -55,7 +56,8 @@ func (e *Env) PrepareFor(cmd *cobra.Command) {
 	}
 }
 
-// CopyWithAddr returns a copy of e for another --rpc-addr. A call of RecordChange on a copy does not affect e.
+// CopyWithAddr returns a copy of e for another --rpc-addr. The copy has its own record of changes, warnings and
+// prompts.
 func (e *Env) CopyWithAddr(addr string) *Env {
 	other := *e
 	other.RPCAddr = addr

@@ -32,7 +32,7 @@ func (e *Env) AddGlobalFlags(root *cobra.Command) {
 // rotateTimeout is the default --timeout of commands that change keys on all members.
 const rotateTimeout = 2 * time.Minute
 
-// AddLongTimeout gives cmd its own --timeout flag, with rotateTimeout as the default.
+// AddLongTimeout gives cmd its own --timeout flag, with rotateTimeout as the default. It sets cmd.PreRun.
 func (e *Env) AddLongTimeout(cmd *cobra.Command) {
 	var limit time.Duration
 	cmd.Flags().DurationVar(&limit, "timeout", rotateTimeout, "wait this long for the agent")

@@ -19,6 +19,7 @@ const signalDelay = 200 * time.Millisecond
 // interruptError is the cause of a wait that a signal has ended.
 type interruptError struct{ signal syscall.Signal }
 
+// Error returns the same text for each signal.
 func (interruptError) Error() string { return "the command was interrupted" }
 
 // CommandExitCode returns the code with which shells report the signal.

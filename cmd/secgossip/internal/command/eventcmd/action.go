@@ -95,6 +95,7 @@ type actionError struct {
 	code int
 }
 
+// Error returns the name of the action and its exit code.
 func (e *actionError) Error() string {
 	return fmt.Sprintf("action %q: exit code %d", e.name, e.code)
 }

@@ -1,3 +1,3 @@
-// Package eventcmd has the commands that run handlers: event, query, set, get, unset and handlers. It also has the
-// commands that a handler calls: respond and action.
+// Package eventcmd has the commands for events, queries and values: event, query, set, get, unset and handlers. It also
+// has the commands that a handler calls: respond and action.
 package eventcmd

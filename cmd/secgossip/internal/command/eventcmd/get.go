@@ -40,23 +40,23 @@ func NewGetCmd(e *cli.Env) *cobra.Command {
 				session.ErrUsage)
 		case *history:
 			show := func(ctx context.Context, s *session.Session) error { return showHistory(ctx, e, s, args[0]) }
-			return explainValueError(e.CallWith(cmd.Context(), reader.connect, show), args[0])
+			return explainValueError(e.CallWith(cmd.Context(), reader.openSession, show), args[0])
 		case len(args) == 0 && *wait:
 			return fmt.Errorf("%w: --wait needs the name of a value", session.ErrUsage)
 		case len(args) == 0:
-			return explainValueError(e.CallWith(cmd.Context(), reader.connect, reader.listValues), "")
+			return explainValueError(e.CallWith(cmd.Context(), reader.openSession, reader.listValues), "")
 		case *wait:
 			handlers := handlerWait{limit: defaultHandlerWait, showsOutput: showsOutput}
 			if cmd.Flags().Changed("timeout") {
 				handlers.limit = e.Timeout
 				reader = valueReader{e.CopyWithTimeout(min(e.Timeout, cli.DefaultTimeout))}
 			}
-			return session.Use(reader.connect, func(s *session.Session) error {
+			return session.Use(reader.openSession, func(s *session.Session) error {
 				return resumeValueWait(cmd.Context(), e, s, args[0], handlers)
 			})
 		}
 		show := func(ctx context.Context, s *session.Session) error { return showValue(ctx, e, s, args[0]) }
-		return explainValueError(e.CallWith(cmd.Context(), reader.connect, show), args[0])
+		return explainValueError(e.CallWith(cmd.Context(), reader.openSession, show), args[0])
 	}
 	return cmd
 }
@@ -64,9 +64,9 @@ func NewGetCmd(e *cli.Env) *cobra.Command {
 // valueReader connects to an agent and lists its values for `get`.
 type valueReader struct{ e *cli.Env }
 
-// connect is like cli.Env.Connect, but uses the host socket if the home has no client that may read values. Such a
+// openSession is like cli.Env.Connect, but uses the host socket if the home has no client that may read values. Such a
 // session sees only the progress of this host.
-func (r valueReader) connect() (*session.Session, error) {
+func (r valueReader) openSession() (*session.Session, error) {
 	return r.e.ConnectWithGrant(rpcauth.FireEvent, rpcauth.Monitor)
 }
 

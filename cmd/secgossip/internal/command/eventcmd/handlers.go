@@ -114,7 +114,10 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 
 func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 	rows := [][]string{
-		{"NUMBER", "NAME", "FILTERS", "PROGRAM", "USER", "RUNS", "FAILURES", "DROPPED", "RUNNING", "WAITING", "LAST RUN", "STATE"},
+		{
+			"NUMBER", "NAME", "FILTERS", "PROGRAM", "USER",
+			"RUNS", "FAILURES", "DROPPED", "RUNNING", "WAITING", "LAST RUN", "STATE",
+		},
 	}
 	for _, v := range views {
 		last := "never"
@@ -140,7 +143,8 @@ func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 	missing := make(map[string][]string) // handler numbers, keyed by their missing sandbox layers
 	for _, v := range views {
 		if len(v.WaitsFor) > 0 {
-			fmt.Fprintf(w, "handler %d waits until earlier events are done by handler %s: they may write to the same files (handler-writable, writable)\n",
+			fmt.Fprintf(w, "handler %d waits until earlier events are done by handler %s: "+
+				"they may write to the same files (handler-writable, writable)\n",
 				v.Number, strings.Trim(fmt.Sprint(v.WaitsFor), "[]"))
 		}
 		if len(v.MissingLayers) > 0 {

@@ -106,6 +106,7 @@ type typoWarner struct {
 	name string
 }
 
+// FireEvent calls the agent, and prints the warnings for its answer.
 func (w typoWarner) FireEvent(
 	ctx context.Context, req *secgossipv1.FireEventRequest,
 ) (*secgossipv1.FireEventResponse, error) {

@@ -25,7 +25,7 @@ type revokeCommand struct {
 	isHostOnly, isRecursive bool // --host and --with-invited
 	via                     string
 	isList                  bool
-	theft                   *theftCommand // nil unless the command is evict
+	theft                   *recoveryCommand // nil unless the command is evict
 }
 
 // configureCmd adds the arguments and the flags that the three commands share. The name of cmd is the verb.

@@ -26,6 +26,21 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
+// NewEvictCmd returns the command `evict`.
+func NewEvictCmd(e *cli.Env) *cobra.Command {
+	c := &revokeCommand{e: e}
+	cmd := c.configureCmd(&cobra.Command{
+		Use:   "evict [client|node] NAME",
+		Short: "Lock out a host or client that is stolen or untrusted",
+		Example: "  secgossip evict web-7 --reason stolen\n  secgossip evict client alice --with-invited\n" +
+			"  secgossip evict web-1 --since 2026-12-20 --via root@198.51.100.9",
+	}, completeRevocable(e))
+	c.theft = &recoveryCommand{revokeCommand: c}
+	c.theft.addFlags(cmd)
+	cmd.Flags().BoolVar(&c.isList, "list", false, "list the revocations and the trust list, and change nothing")
+	return cmd
+}
+
 // invitedView is the JSON output about the hosts and clients that a revoked client has invited.
 type invitedView struct {
 	Invitees             []enrollmentView `json:"invited,omitempty"`    // invited identities that remain valid
@@ -139,7 +154,8 @@ func warnOfEvictedKeeper(
 	}
 	isKeeper := func(m *secgossipv1.Member) bool { return m.GetName() == req.GetName() && m.GetKeeper() }
 	if slices.ContainsFunc(cluster.FetchMembers(ctx, s), isKeeper) {
-		e.Warn("{} was a keeper, and an attacker with its keys can undo this. If it was stolen, run {} with the root key",
+		e.Warn("{} was a keeper, and an attacker with its keys can undo this. "+
+			"If it was stolen, run {} with the root key",
 			req.GetName(), problem.Here("secgossip evict {1} --since TIME --via HOST", req.GetName()))
 		e.Warn("if it was only lost or retired, {} makes the eviction final. Run that before you reuse the name, "+
 			"and cancel it if its plan has a line \"returns\"",
@@ -218,19 +234,4 @@ func enrollmentRows(all []enrollmentView) [][]string {
 		})
 	}
 	return rows
-}
-
-// NewEvictCmd returns the command `evict`.
-func NewEvictCmd(e *cli.Env) *cobra.Command {
-	c := &revokeCommand{e: e}
-	cmd := c.configureCmd(&cobra.Command{
-		Use:   "evict [client|node] NAME",
-		Short: "Lock out a host or client that is stolen or untrusted",
-		Example: "  secgossip evict web-7 --reason stolen\n  secgossip evict client alice --with-invited\n" +
-			"  secgossip evict web-1 --since 2026-12-20 --via root@198.51.100.9",
-	}, completeRevocable(e))
-	c.theft = &theftCommand{revokeCommand: c}
-	c.theft.addFlags(cmd)
-	cmd.Flags().BoolVar(&c.isList, "list", false, "list the revocations and the trust list, and change nothing")
-	return cmd
 }

@@ -25,7 +25,7 @@ func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	if err != nil {
 		return s.ExplainCallError(err)
 	}
-	view := &theftView{
+	view := &recoveryView{
 		Values: lists.Convert(stored.GetValues(), eventcmd.NewValueView), laptopClient: string(s.Operator.Name),
 	}
 	for _, ban := range last.Revocations {

@@ -19,9 +19,9 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-// theftCommand holds the flags of `evict --since` or `evict --stay`. These commands sign a trust list, which
+// recoveryCommand holds the flags of `evict --since` or `evict --stay`. These commands sign a trust list, which
 // names the hosts that stay trusted after a keeper or a laptop was stolen. Package trustlist has the procedure.
-type theftCommand struct {
+type recoveryCommand struct {
 	*revokeCommand
 	sinceFlag     string
 	keptNodes     []string
@@ -32,7 +32,7 @@ type theftCommand struct {
 	newPassphrase prompt.NewSource // for the root key that replaces the key of a stolen laptop
 }
 
-func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error {
+func (c *recoveryCommand) recoverFromTheft(cmd *cobra.Command, args []string) error {
 	theft, err := c.parseTheft(cmd, args)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		}
 		request.Name = ""
 	}
-	view := &theftView{Name: string(theft.Name), DryRun: c.isDryRun, isLaptop: request.IsLaptop, via: c.via}
+	view := &recoveryView{Name: string(theft.Name), DryRun: c.isDryRun, isLaptop: request.IsLaptop, via: c.via}
 	if c.via != "" && home.HasClientAlone() {
 		token, err := home.ClientToken()
 		if err != nil {
@@ -79,7 +79,7 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 }
 
 // recoverVia plans the trust list with the records of the member that --via names.
-func (c *theftCommand) recoverVia(ctx context.Context, request trustlist.Request, view *theftView) error {
+func (c *recoveryCommand) recoverVia(ctx context.Context, request trustlist.Request, view *recoveryView) error {
 	err := c.e.WithLaptop(ctx, c.via, func(ctx context.Context, laptop via.Laptop) error {
 		return laptop.UseRecords(string(request.Name), func(records via.Records) error {
 			remote := &trustlist.Remote{Laptop: laptop, Records: records, Connect: c.connectToAgent}
@@ -104,8 +104,8 @@ func (c *theftCommand) recoverVia(ctx context.Context, request trustlist.Request
 
 // executePlan signs and spreads a trust list unless this is a dry run, and prints the result. remote is nil without
 // --via.
-func (c *theftCommand) executePlan(
-	ctx context.Context, home homedir.Home, plan *trustlist.Plan, view *theftView, remote *trustlist.Remote,
+func (c *recoveryCommand) executePlan(
+	ctx context.Context, home homedir.Home, plan *trustlist.Plan, view *recoveryView, remote *trustlist.Remote,
 ) error {
 	hasNewRoot := home.HasNextRoot() || plan.NeedsNextRoot
 	view.showPlan(c.e.Stderr, hasNewRoot)

@@ -24,7 +24,7 @@ func listOwnAgents(e *cli.Env, home homedir.Home) ([]homedir.Agent, error) {
 }
 
 // updateAgents adds the keeper that has confirmed a trust list to the laptop's agents, and names the ended agents.
-func (c *theftCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, remote *trustlist.Remote) error {
+func (c *recoveryCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, remote *trustlist.Remote) error {
 	if remote == nil {
 		return nil
 	}
@@ -51,6 +51,6 @@ func (c *theftCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, rem
 }
 
 // connectToAgent returns a session that calls only the given agent.
-func (c *theftCommand) connectToAgent(agent homedir.Agent) (*session.Session, error) {
+func (c *recoveryCommand) connectToAgent(agent homedir.Agent) (*session.Session, error) {
 	return c.e.CopyWithAddr(agent.String()).Connect()
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-func (c *theftCommand) addFlags(cmd *cobra.Command) {
+func (c *recoveryCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "end the theft of a keeper or laptop that was safe until `TIME`")
 	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep these `NAMES` too, or only these without --since")
 	cmd.Flags().StringSliceVar(&c.leftOut, "without", nil, "keep the hosts with these `NAMES` off the trust list")
@@ -26,13 +26,13 @@ func (c *theftCommand) addFlags(cmd *cobra.Command) {
 }
 
 // isRequested reports whether the command line has a flag for trust lists.
-func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
+func (c *recoveryCommand) isRequested(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || cmd.Flags().Changed("without") ||
 		c.isDryRun || c.hasNewKey || c.isRepeat || c.newPassphrase.Path() != ""
 }
 
 // parseTheft validates the command line and converts it to a homedir.Theft.
-func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
+func (c *recoveryCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
 	for _, flag := range []string{"list", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s",
@@ -82,7 +82,7 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 }
 
 // listArguments returns the arguments that repeat the command, without --since and the sources of passphrases.
-func (c *theftCommand) listArguments(name pki.Name) []string {
+func (c *recoveryCommand) listArguments(name pki.Name) []string {
 	arguments := []string{"evict"}
 	if c.req.GetClient() {
 		arguments = append(arguments, "client")

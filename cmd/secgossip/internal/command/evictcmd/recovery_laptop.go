@@ -14,7 +14,7 @@ const thiefHasSSHText = "Remove the stolen laptop's ssh key from all hosts. " +
 	"A host on which the thief was root needs its own eviction."
 
 // checkStolenClient returns a usage error unless name is the client of this laptop.
-func (c *theftCommand) checkStolenClient(home homedir.Home, name pki.Name) error {
+func (c *recoveryCommand) checkStolenClient(home homedir.Home, name pki.Name) error {
 	wrongPlace := problem.New(
 		fmt.Errorf("%w: a trust list is for a stolen host, or for a stolen laptop with the root key", session.ErrUsage),
 		"for another client, leave out --since and --stay. For that laptop, restore its backup, and add --via HOST")

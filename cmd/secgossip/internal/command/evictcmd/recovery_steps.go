@@ -42,7 +42,7 @@ type safeValueView struct {
 }
 
 // addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
-func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string) {
+func (view *recoveryView) addCancellations(plan *homedir.Recovery, rootFile string) {
 	for _, cancelled := range plan.Cancelled {
 		verb := secgossip.VerbEvict
 		if cancelled.IsBan {
@@ -67,7 +67,7 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 }
 
 // addCancellation adds a revocation with the command that repeats it.
-func (view *theftView) addCancellation(cancelled cancelledView, rootFile string) {
+func (view *recoveryView) addCancellation(cancelled cancelledView, rootFile string) {
 	cancelled.Command = fmt.Sprintf("secgossip %s %s %s",
 		cancelled.Verb, cancelled.Kind, term.QuoteName(cancelled.Name))
 	// The attacker may have chosen the reason, so include it only if it needs no escaping.
@@ -86,7 +86,7 @@ func (view *theftView) addCancellation(cancelled cancelledView, rootFile string)
 
 // showCancelled prints all cancelled evictions and bans. It has no limit, because the attacker could otherwise hide an
 // eviction among many others.
-func (view *theftView) showCancelled(w io.Writer) {
+func (view *recoveryView) showCancelled(w io.Writer) {
 	if len(view.Cancelled) == 0 {
 		return
 	}
@@ -105,7 +105,7 @@ func (view *theftView) showCancelled(w io.Writer) {
 }
 
 // showCancellations prints the cancelled evictions and bans, and the commands that repeat them.
-func (view *theftView) showCancellations(w io.Writer) {
+func (view *recoveryView) showCancellations(w io.Writer) {
 	if len(view.Cancelled) == 0 {
 		return
 	}
@@ -131,7 +131,7 @@ func (view *theftView) showCancellations(w io.Writer) {
 }
 
 // showValues prints the commands that set the values again. With --since, it offers only the values from that time.
-func (view *theftView) showValues(w io.Writer) {
+func (view *recoveryView) showValues(w io.Writer) {
 	if view.since == "" {
 		if len(view.Values) > 0 {
 			fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each first:")

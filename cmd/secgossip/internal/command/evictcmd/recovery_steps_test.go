@@ -11,7 +11,7 @@ import (
 )
 
 func TestValueOfAnEvictedClientIsShownOnlyAsAComment(t *testing.T) {
-	plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{since: "2026-12-20"}
+	plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &recoveryView{since: "2026-12-20"}
 	plan.SafeValues = slices.Grow(plan.SafeValues, 2)[:2] // the type of an element is internal to package secgossip
 	safe, doubtful := &plan.SafeValues[0], &plan.SafeValues[1]
 	safe.Name, safe.Text, safe.Client = "proxy", []byte("on"), "alice"
@@ -29,7 +29,7 @@ func TestValueOfAnEvictedClientIsShownOnlyAsAComment(t *testing.T) {
 
 func TestNamesFromAHostStayOneArgument(t *testing.T) {
 	for name, want := range map[string]string{"x;touch mark": "'x;touch mark'", "--home=x": "' --home=x'"} {
-		plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{since: "2026-12-20"}
+		plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &recoveryView{since: "2026-12-20"}
 		plan.SafeValues, plan.Cancelled = slices.Grow(plan.SafeValues, 1)[:1], slices.Grow(plan.Cancelled, 1)[:1]
 		plan.SafeValues[0].Name, plan.SafeValues[0].Text, plan.Cancelled[0].Name = name, []byte("on"), pki.Name(name)
 		view.addCancellations(plan, "")

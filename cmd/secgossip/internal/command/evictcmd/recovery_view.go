@@ -29,8 +29,8 @@ const maxTheftRows = 20
 
 const keepPlanText = "Keep this plan. Run the commands in it only when the emergency is over."
 
-// theftView is the JSON output of `evict --since` and `evict --stay`.
-type theftView struct {
+// recoveryView is the JSON output of `evict --since` and `evict --stay`.
+type recoveryView struct {
 	Name                  string                 `json:"name"`
 	DryRun                bool                   `json:"dry_run"`
 	Correction            bool                   `json:"correction"`
@@ -75,7 +75,7 @@ type bannedView struct {
 }
 
 // addPlan adds the content of a plan. rootFile is the argument of --root-file.
-func (view *theftView) addPlan(plan *trustlist.Plan, rootFile string) {
+func (view *recoveryView) addPlan(plan *trustlist.Plan, rootFile string) {
 	view.Correction, view.ClientsEnded, view.NewKeeper = plan.IsCorrection, plan.EndsClients, !plan.HasKeeper
 	view.KeptNodes = lists.Convert(plan.Stay, viewOfRecoveryIdentity)
 	view.InvalidatedIdentities = lists.Convert(plan.Ended, viewOfRecoveryIdentity)
@@ -91,7 +91,7 @@ func (view *theftView) addPlan(plan *trustlist.Plan, rootFile string) {
 	}
 }
 
-func (view *theftView) addResult(result *trustlist.Result) {
+func (view *recoveryView) addResult(result *trustlist.Result) {
 	view.NewClient, view.hadClient, view.NewKeeper = result.HasNewClient, result.HadClient, result.IsNewKeeper
 	view.addAnswers(result.Spread)
 	view.isFinished = result.IsFinished
@@ -105,14 +105,14 @@ func viewOfRecoveryIdentity(identity homedir.RecoveryIdentity) recoveryIdentityV
 	}
 }
 
-func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
+func (view *recoveryView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
 	view.ConfirmedNodes, view.OlderNodes = append([]string{}, answer.GetConfirmed()...),
 		append([]string{}, answer.GetOlder()...)
 	view.MissingNodes = append([]string{}, answer.GetMissing()...)
 }
 
 // asError returns the error for the exit code.
-func (view *theftView) asError() error {
+func (view *recoveryView) asError() error {
 	missing := lists.Convert(view.MissingNodes, term.SafeText)
 	if view.isLaptop {
 		missing = nil // the rotation has the later result
@@ -130,7 +130,7 @@ func (view *theftView) asError() error {
 
 // showPlan prints the effects of the list that the operator must know before the passphrase. The command may stop
 // before its result, and a repetition no longer finds the values, bans and clients that have ended.
-func (view *theftView) showPlan(w io.Writer, hasNewRoot bool) {
+func (view *recoveryView) showPlan(w io.Writer, hasNewRoot bool) {
 	if !view.DryRun { // the result of a dry run has these parts
 		fmt.Fprintln(w, keepPlanText)
 		showIdentities(w, "ENDED", view.InvalidatedIdentities, maxTheftRows)
@@ -165,7 +165,7 @@ func (view *theftView) showPlan(w io.Writer, hasNewRoot bool) {
 }
 
 // showRootKey prints the state of a stolen root key, and the steps that are left.
-func (view *theftView) showRootKey(w io.Writer, e *cli.Env) {
+func (view *recoveryView) showRootKey(w io.Writer, e *cli.Env) {
 	if view.Root != nil {
 		view.Root.Show(w)
 	}
@@ -181,7 +181,7 @@ func (view *theftView) showRootKey(w io.Writer, e *cli.Env) {
 	fmt.Fprintln(w, thiefHasSSHText)
 }
 
-func (view *theftView) show(w io.Writer, e *cli.Env) {
+func (view *recoveryView) show(w io.Writer, e *cli.Env) {
 	view.showSummary(w, e)
 	if view.DryRun {
 		showIdentities(w, "STAYS", view.KeptNodes, len(view.KeptNodes))
@@ -213,7 +213,7 @@ func (view *theftView) show(w io.Writer, e *cli.Env) {
 		problem.Here("secgossip status --wait converged")))
 }
 
-func (view *theftView) showSummary(w io.Writer, e *cli.Env) {
+func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
 	nodes := fmt.Sprintf("%d nodes stay", len(view.KeptNodes))
 	if len(view.KeptNodes) == 1 {
 		nodes = "1 node stays"
@@ -293,7 +293,7 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 }
 
 // showInvitations prints the commands that invite the invalidated identities again.
-func (view *theftView) showInvitations(w io.Writer) {
+func (view *recoveryView) showInvitations(w io.Writer) {
 	var invitations []string
 	for _, identity := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
 		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", term.QuoteName(identity.Name))

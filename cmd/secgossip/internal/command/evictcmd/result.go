@@ -45,7 +45,8 @@ func (c *revokeCommand) judgeRevocation(
 			problem.OnKeeper("secgossip ban NAME"))
 	case c.isRecursive && check.GetIsPartial():
 		return errors.Join(view.asError(), problem.New(
-			fmt.Errorf("invited identities may stay valid, because the list of enrollments is partial%.0w", session.ErrNotReached),
+			fmt.Errorf("invited identities may stay valid, because the list of enrollments is partial%.0w",
+				session.ErrNotReached),
 			"only a trust list ends all clients: see {}", problem.Here("secgossip help evict")))
 	case (c.isRecursive || isUnknown) && len(check.GetSilent()) > 0:
 		return errors.Join(view.asError(), problem.New(

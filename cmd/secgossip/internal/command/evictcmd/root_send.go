@@ -142,7 +142,8 @@ func isLineKnown(line rootplan.Line, former []*secgossipv1.Revocation, members [
 // chooseClientVerb returns the verb for the client of the name, or "" if that client needs no order.
 func (r *rootRevocation) chooseClientVerb(former []*secgossipv1.Revocation) secgossip.Verb {
 	verb, name := r.verb(), r.req.GetName()
-	isInForceLater := func(one *secgossipv1.Revocation) bool { // an eviction that is dated in the future acts like a ban
+	// An eviction that is dated in the future acts like a ban.
+	isInForceLater := func(one *secgossipv1.Revocation) bool {
 		return one.GetClient() && one.GetName() == name && one.GetBefore().AsTime().After(time.Now())
 	}
 	switch {

@@ -84,7 +84,8 @@ func (c *revokeCommand) checkTokenOrKey(ctx context.Context, s *session.Session)
 		return problem.New(fmt.Errorf("nothing has changed for %s %s: %.80q holds its key, but %s needs a name",
 			kind, holderName, name, verb), "run {}", problem.Here("secgossip {1} {2} {3}", verb, kind, holderName))
 	case isTokenName(name) && (err != nil || len(id) != len(rpcauth.Token{}.ID)):
-		return problem.New(fmt.Errorf("no token can have the ID %.80q, because an ID has 32 hexadecimal digits", digits),
+		return problem.New(
+			fmt.Errorf("no token can have the ID %.80q, because an ID has 32 hexadecimal digits", digits),
 			"take the ID from the column TOKEN of {}. If that column is empty, run {}",
 			problem.Here("secgossip pki list"), problem.Here("secgossip {1} client NAME", verb))
 	}

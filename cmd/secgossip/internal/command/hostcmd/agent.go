@@ -30,9 +30,10 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
 	var files []string
 	var check bool
 	cmd := &cobra.Command{
-		Use:     "agent",
-		Short:   "Run the agent",
-		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
+		Use:   "agent",
+		Short: "Run the agent",
+		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 " +
+			"--event-handler user:deploy=/usr/local/bin/deploy",
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			flags, badTags := settingsOfFlags(e, cmd.Flags())
 			if !check {

@@ -28,7 +28,7 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 		Short:   "Remove the agent's host from the cluster permanently",
 		Example: "  secgossip leave",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.CallWith(cmd.Context(), c.connect, func(ctx context.Context, s *session.Session) error {
+			return e.CallWith(cmd.Context(), c.openSession, func(ctx context.Context, s *session.Session) error {
 				announceHost(e, s, "stopping")
 				if s.IsClientOnly {
 					e.Warn("to bring that host back, run {} there, and then {} with the address of a member",
@@ -52,9 +52,9 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 	}
 }
 
-// connect returns a session with the home's client. It returns a session through the host socket if the home has
+// openSession returns a session with the home's client. It returns a session through the host socket if the home has
 // no client, or if the client calls the local agent and lacks the grant.
-func (c leaveCommand) connect() (*session.Session, error) {
+func (c leaveCommand) openSession() (*session.Session, error) {
 	if os.Getenv(cli.SerfAddrVariable) != "" {
 		return c.e.Connect() // the variable may name another agent
 	}

@@ -119,7 +119,8 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
 			return problem.NotKeeper.Wrap(err,
-				"if a rotation is under way, wait for it. Otherwise call a keeper with a correct clock, with --rpc-addr")
+				"if a rotation is under way, wait for it. "+
+					"Otherwise call a keeper with a correct clock, with --rpc-addr")
 		}
 		if err != nil {
 			return err

@@ -65,7 +65,8 @@ func describeUnlock(w io.Writer, to homedir.Unlock) {
 		setting, file = "unlock-identity-file", to.IdentityFile
 	}
 	if !to.Set() {
-		fmt.Fprintln(w, "The agent needs no setting for that: take unlock-passphrase-file and unlock-identity-file out of config.yaml.")
+		fmt.Fprintln(w, "The agent needs no setting for that: "+
+			"take unlock-passphrase-file and unlock-identity-file out of config.yaml.")
 		return
 	}
 	fmt.Fprintf(w,

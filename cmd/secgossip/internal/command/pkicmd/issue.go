@@ -91,11 +91,13 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 			e.RecordChange("the home of node %s was made in %s", order.Name, out)
 			if holder != "" {
 				fmt.Fprintf(e.Stderr, "secgossip: warning: node %s exists: %s.\n"+
-					"  If you use the new identity on another host, the existing host is locked out. To renew its certificate, replace node/ in its home with %s/node.\n",
+					"  If you use the new identity on another host, the existing host is locked out. "+
+					"To renew its certificate, replace node/ in its home with %s/node.\n",
 					order.Name, term.SafeText(holder), term.SafeText(out))
 			}
 			return e.PrintResult(map[string]string{"node": args[0], "out": out}, func(w io.Writer) {
-				fmt.Fprintf(w, "The home of node %s is in %s. Copy it to its host as /etc/secgossip, delete it here, and start it there:\n", args[0], out)
+				fmt.Fprintf(w, "The home of node %s is in %s. Copy it to its host as /etc/secgossip, delete it here, "+
+					"and start it there:\n", args[0], out)
 				fmt.Fprintf(w, "  secgossip agent%s\n", joinFlag(seeds))
 			})
 		}),
@@ -103,7 +105,8 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
 	flags.StringVar(&out, "out", "", outUsage)
-	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
+	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, "+
+		"which rotates gossip keys and issues identities; it needs the root key (default none)")
 	flags.StringArrayVar(&advertise, "advertise", nil, "let the node advertise the public `ADDRESS[:PORT]`; repeatable")
 	flags.StringArrayVar(&grants, "grant", nil,
 		"also issue a client with this `GRANT`, for commands on that host; repeatable")

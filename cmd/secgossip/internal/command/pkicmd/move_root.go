@@ -53,7 +53,8 @@ func newMoveRootCmd(e *cli.Env) *cobra.Command {
 					return
 				}
 				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
-					"Copy that file and its passphrase to two places elsewhere, and delete them here: anyone who has both controls the cluster.\n", args[0], home)
+					"Copy that file and its passphrase to two places elsewhere, and delete them here: "+
+					"anyone who has both controls the cluster.\n", args[0], home)
 			})
 		}),
 	}

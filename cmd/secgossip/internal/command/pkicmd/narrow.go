@@ -43,7 +43,8 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 			return e.PrintResult(map[string]string{
 				"client": string(token.Subject), "token_id": token.IDText(), "out": out,
 			}, func(w io.Writer) {
-				fmt.Fprintf(w, "The new token of client %s is in %s. Replace client/token on the client's host with it. Then revoke the old token:\n"+
+				fmt.Fprintf(w, "The new token of client %s is in %s. "+
+					"Replace client/token on the client's host with it. Then revoke the old token:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))
 			})
 		}),

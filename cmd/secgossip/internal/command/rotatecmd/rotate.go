@@ -36,7 +36,7 @@ func NewRotateRootCmd(e *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
-			return r.run(ctx)
+			return r.rotateOrReport(ctx)
 		},
 	}
 	r.root.AddFlags(cmd, "read the old root key's passphrase from `FILE`, - for stdin")
@@ -51,8 +51,8 @@ func NewRotateRootCmd(e *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// run replaces the root key, or only reports the progress.
-func (r *rootRotation) run(ctx context.Context) error {
+// rotateOrReport replaces the root key, or only reports the progress.
+func (r *rootRotation) rotateOrReport(ctx context.Context) error {
 	home, err := r.e.Home()
 	if err != nil {
 		return err

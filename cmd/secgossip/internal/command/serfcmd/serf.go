@@ -161,6 +161,7 @@ func sanitizeIfTerminal(w io.Writer) io.Writer {
 
 type printableWriter struct{ io.Writer }
 
+// Write replaces each character that could control the terminal with a question mark.
 func (p printableWriter) Write(text []byte) (int, error) {
 	shown := strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' || term.IsSafe(r) {

@@ -77,12 +77,14 @@ func NewBackupCmd(e *cli.Env) *cobra.Command {
 					fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places.\n", home, out)
 					return
 				}
-				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls ", home, out)
+				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: "+
+					"anyone who has both controls ", home, out)
 				if home.HasRoot() {
 					fmt.Fprint(w, "the cluster.\n")
 					return
 				}
-				fmt.Fprint(w, "this host.\nThe root key is not on this host, so it is not in the backup. Keep another backup that has it.\n")
+				fmt.Fprint(w, "this host.\nThe root key is not on this host, so it is not in the backup. "+
+					"Keep another backup that has it.\n")
 			})
 		}),
 	}

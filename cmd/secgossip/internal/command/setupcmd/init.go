@@ -91,7 +91,8 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 							"so set rpc-addr in config.yaml to one that it has.\n\n", term.SafeText(e.RPCAddr))
 					}
 					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.RestartText())
+						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, "+
+							"set `advertise` in config.yaml to the public one%s.\n\n", own, agent.RestartText())
 					}
 					fmt.Fprintln(w, agent.StartText(home))
 					fmt.Fprint(w, e.Hint("Then add another host: {} prints a line to paste there, into {}.\n\n",

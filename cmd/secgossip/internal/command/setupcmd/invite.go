@@ -56,8 +56,8 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 			if isKind && (len(grants) > 0 || order.isRepeat) {
 				client, args = true, args[1:]
 			} else if isKind {
-				e.Warn("this invites a host that is called client, too. To invite a client, list its permissions with " +
-					"--grant")
+				e.Warn("this invites a host that is called client, too. " +
+					"To invite a client, list its permissions with --grant")
 			} else if len(args) > 1 && (args[0] == "node" || args[0] == "keeper") {
 				e.Warn("this invites a host that is called {}, too. To invite one host, give only its name. "+
 					"A keeper needs --role keeper and --via", args[0])
@@ -112,7 +112,8 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 		fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
 	cmd.Flags().BoolVar(&list, "list", false, "list the open invitations of this keeper")
 	cmd.Flags().StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
-	cmd.Flags().DurationVar(&order.Life, "life", 0, "let a client expire after this `DURATION`, at least 5m. For a node, set the lifetime of each renewed certificate (default 30 days)")
+	cmd.Flags().DurationVar(&order.Life, "life", 0, "let a client expire after this `DURATION`, at least 5m. "+
+		"For a node, set the lifetime of each renewed certificate (default 30 days)")
 	cmd.Flags().BoolVar(&order.isRepeat, "again", false, "add grants to an existing client, which keeps its key")
 	remote.addFlags(cmd)
 	return cmd
@@ -180,7 +181,9 @@ func printInvitations(ctx context.Context, e *cli.Env, order invitationOrder, na
 		}
 		fmt.Fprint(w, lines.String()) // one write, so that `enroll` never reads only the first of several invitations
 		if addr := firstIfAllPrivate(views[0].addresses); addr.IsValid() {
-			fmt.Fprintf(e.Stderr, "The invitation points to %s, which other networks cannot reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", addr)
+			fmt.Fprintf(e.Stderr, "The invitation points to %s, which other networks cannot reach. For a host there, "+
+				"first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n",
+				addr)
 		}
 		printInvitationUsage(e, views[0])
 	}), refused.asError())
@@ -198,7 +201,9 @@ func printInvitationUsage(e *cli.Env, view invitationView) {
 	}
 	switch {
 	case view.Hosts > 1:
-		fmt.Fprintf(e.Stderr, "Run `secgossip enroll` on each host and give it the line. Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: `secgossip evict %s`\n", ends, view.Hosts, view.ID)
+		fmt.Fprintf(e.Stderr, "Run `secgossip enroll` on each host and give it the line. "+
+			"Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: "+
+			"`secgossip evict %s`\n", ends, view.Hosts, view.ID)
 	case time.Until(view.ExpiresAt) > enroll.Life:
 		fmt.Fprintf(e.Stderr, "The invitation ends at %s. It works once, for anyone who reads it. "+
 			"To close it earlier: `secgossip evict %s`\n", ends, view.ID)

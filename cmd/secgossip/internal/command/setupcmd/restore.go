@@ -98,10 +98,12 @@ func restoreHome(ctx context.Context, e *cli.Env, home homedir.Home, order homed
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.RenewedCertificates, ", "))
 		}
 		if restored.HasExpiredIssuer {
-			fmt.Fprintln(w, "Its certificates have expired, and this backup lacks the root key to renew them. Restore a backup that has the root key.")
+			fmt.Fprintln(w, "Its certificates have expired, and this backup lacks the root key to renew them. "+
+				"Restore a backup that has the root key.")
 		}
 		if restored.Opener != "" {
-			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, or put the file at the path in config.yaml.\n", restored.Opener)
+			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, "+
+				"or put the file at the path in config.yaml.\n", restored.Opener)
 		}
 		if advertised, err := settings.ReadAdvertise(home); err == nil && len(advertised) > 0 {
 			fmt.Fprintf(w,

@@ -140,5 +140,6 @@ func (m *missingSettings) writeComparison(w io.Writer) {
 			term.SafeText(m.Node), listOrNone(m.Filters...), listOrNone(console.TagText(m.Tags)),
 			listOrNone(console.TagText(m.FormerTags)))
 	}
-	fmt.Fprint(w, "Copy missing settings from config.yaml, config.d and handlers of another host. No backup has programs or folders outside the home.\n")
+	fmt.Fprint(w, "Copy missing settings from config.yaml, config.d and handlers of another host. "+
+		"No backup has programs or folders outside the home.\n")
 }

@@ -89,8 +89,8 @@ func (f *viaFlags) checkFlags(cmd *cobra.Command, isOneHost bool) error {
 	}
 	if f.destination == "" && cmd.Flags().Changed("role") {
 		return problem.New(fmt.Errorf("%w: --role needs --via HOST", session.ErrUsage),
-			"make a keeper with {}",
-			problem.OnRoot("secgossip pki issue node NAME --role keeper --out - | ssh root@HOST secgossip enroll --start"))
+			"make a keeper with {}", problem.OnRoot(
+				"secgossip pki issue node NAME --role keeper --out - | ssh root@HOST secgossip enroll --start"))
 	}
 	for _, flag := range []string{
 		"advertise", "event-handler", "handler-writable", "handler-network", "root-file", "passphrase-file",

@@ -81,6 +81,7 @@ func (c *hostChoice) readFolders(viaFolder string) (_ site.Contents, notes []str
 // folderError is a mistake in the files of `apply`.
 type folderError struct{ error }
 
+// CommandExitCode returns the exit code for wrong usage.
 func (folderError) CommandExitCode() int { return session.ExitUsage }
 
 // applyView is the JSON output of `apply`.

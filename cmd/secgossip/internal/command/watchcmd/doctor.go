@@ -186,7 +186,9 @@ func examineCluster(ctx context.Context, e *cli.Env, at homedir.Home, view *doct
 	}
 	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListMembers, new(secgossipv1.ListMembersRequest)) // nil is empty
 	view.Notes = append(view.Notes, doctor.CheckAdvertised(view.Reach, listed.GetMembers())...)
-	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
+	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool {
+		return len(h.Endpoints) > 0 && h.Problem == ""
+	})
 	for _, warning := range health.Warnings {
 		if probed && isOwnPortWarning(warning) {
 			continue // the probes above give a newer result

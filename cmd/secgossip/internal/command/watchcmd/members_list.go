@@ -22,7 +22,8 @@ type hostListFlags struct {
 }
 
 func (f *hostListFlags) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&f.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
+	flags.StringVar(&f.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. "+
+		"Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
 	flags.StringVar(&f.head, "head", "", "print `TEXT` before the lines of --line")
 	flags.StringVar(&f.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
 	flags.StringVar(&f.command, "then", "",
