@@ -65,13 +65,18 @@ func TestUpgradeLosesNoEvent(t *testing.T) {
 		debLogin, "web-1: joined, 3 members")
 }
 
-// interceptOnce makes the host run a script before one later call of a program. skip is the number of earlier calls.
-func interceptOnce(m *machine.Machine, program string, skip int, script string) {
+// interceptOnce makes the host run a script before one later call of a command. The command is a program, with or
+// without its first arguments. skip is the number of earlier calls.
+func interceptOnce(m *machine.Machine, command string, skip int, script string) {
+	program, arguments, _ := strings.Cut(command, " ")
 	m.Write("usr/local/sbin/"+program, fmt.Sprintf(`#!/bin/sh
-echo >> "$0.calls"; PATH=${PATH#*:}
-if [ $(wc -l < "$0.calls") -gt %d ]; then rm "$0" "$0.calls"; %s; fi
+PATH=${PATH#*:}
+case "$*" in '%s'*)
+	echo >> "$0.calls"
+	if [ $(wc -l < "$0.calls") -gt %d ]; then rm "$0" "$0.calls"; %s; fi
+esac
 exec %s "$@"
-`, skip, script, program), 0o755)
+`, arguments, skip, script, program), 0o755)
 }
 
 // endSession kills the process of sshd that serves this session.
@@ -82,11 +87,10 @@ func TestUpgradeContinuesAfterFaults(t *testing.T) {
 	for _, host := range []struct {
 		*machine.Machine
 		login, suffix, folder, installer string
-		queries                          int // calls of the installer before the installation
 	}{
-		{f.deb, debLogin, "deb", "/usr/bin", "dpkg", 0},
-		{f.rpm, rpmLogin, "rpm", "/usr/bin", "rpm", 2},
-		{f.tar, tarLogin, "tar.gz", "/usr/local", "mv", 0},
+		{f.deb, debLogin, "deb", "/usr/bin", "dpkg --install"},
+		{f.rpm, rpmLogin, "rpm", "/usr/bin", "rpm --upgrade"},
+		{f.tar, tarLogin, "tar.gz", "/usr/local", "mv"},
 	} {
 		upgrade := "secgossip install packages --via " + host.login
 		downgrade := "secgossip install former/*." + host.suffix + " --via " + host.login
@@ -97,11 +101,11 @@ func TestUpgradeContinuesAfterFaults(t *testing.T) {
 			})
 		}
 		for _, step := range []struct {
-			program string
+			command string
 			skip    int
 			action  string
-		}{{"uname", 0, "describe"}, {"head", 0, "receive"}, {host.installer, host.queries, "install"}, {"uname", 2, "describe"}} {
-			interceptOnce(host.Machine, step.program, step.skip, endSession)
+		}{{"uname", 0, "describe"}, {"head", 0, "receive"}, {host.installer, 0, "install"}, {"uname", 2, "describe"}} {
+			interceptOnce(host.Machine, step.command, step.skip, endSession)
 			f.run(1, upgrade, "cannot "+step.action, "has ended early", "repeat the command")
 			checkNothingIsLeft()
 			f.run(0, upgrade, "upgraded|unchanged")
@@ -140,7 +144,7 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 		out, _ := f.deb.Run("dpkg", "--configure", "-a")
 		return out, strings.Contains(out, "locked")
 	})
-	interceptOnce(f.deb, "dpkg", 1, "systemctl stop busy")
+	interceptOnce(f.deb, "dpkg --install", 1, "systemctl stop busy")
 	f.deb.Write("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
 	f.run(1, upgrade+debLogin, "waiting for the package manager", "an older agent keeps running")
 	f.run(1, upgrade+debLogin, "an older agent keeps running")
@@ -148,6 +152,11 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 	f.run(0, upgrade+debLogin, "upgraded from")
 
 	f.rpm.Write("etc/secgossip/config.d/wrong.yaml", "no-such-setting: 1\n", 0o644)
+	f.run(1, upgrade+rpmLogin, "a mistake in its settings", "nothing was changed")
+
+	// The same mistake appears after the check of the settings.
+	f.rpm.MustRun("mv", "/etc/secgossip/config.d/wrong.yaml", "/etc")
+	interceptOnce(f.rpm, "rpm --upgrade", 0, "mv /etc/wrong.yaml /etc/secgossip/config.d")
 	f.run(1, upgrade+rpmLogin+" --timeout 1ms", "does not answer", "journalctl")
 	f.rpm.MustRun("rm", "/etc/secgossip/config.d/wrong.yaml")
 	f.run(0, upgrade+rpmLogin, "upgraded|unchanged")
