@@ -89,6 +89,24 @@ func (s *step) rotateAtTwoKeepers() {
 	}
 }
 
+// missRepeatedRotation lets a keeper finish the epoch of another keeper, and then rotate again. One host confirms only
+// the first of these epochs.
+//
+// Past fault: `keys rotate` showed the state that a host had reached for an earlier epoch.
+func (s *step) missRepeatedRotation() {
+	s.foundCluster(plainTraits(3, 2))
+	keeper, rival, h := s.members[0], s.members[1], s.members[2]
+	first, _ := s.changeKeys(rival, "install")
+	time.Sleep(s.healingTime())
+	s.cutOffDuring(h, func() {
+		report, r := s.changeKeys(keeper, "rotate")
+		if report.Epoch <= first.Epoch || !strings.Contains(r.stderr, h.name+": installed") {
+			s.failf(rotationsAreTrue, "got %v, want a second epoch after %s has installed the first", r, h.name)
+		}
+	})
+	s.recoverCluster()
+}
+
 // useEpochThatLoses lets a keeper activate its epoch, while members replace that epoch with another keeper's. Chance
 // decides which epoch wins.
 //
