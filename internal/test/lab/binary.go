@@ -43,7 +43,8 @@ func (b *Binary) Path() (string, error) {
 		return filepath.Abs(b.File)
 	}
 	b.once.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), buildTime)
+		tooSlow := fmt.Errorf("the build took more than %v", buildTime)
+		ctx, cancel := context.WithTimeoutCause(context.Background(), buildTime, tooSlow)
 		defer cancel()
 		b.err = b.build(ctx)
 	})
@@ -74,7 +75,8 @@ func (b *Binary) build(ctx context.Context) (err error) {
 	} else {
 		// -trimpath lets the build cache reuse packages that were compiled in another folder.
 		build = exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", b.path, "./cmd/secgossip")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
+		// The compiler needs less time if it collects garbage less often.
+		build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400")
 		build.Dir = filepath.Join(b.folder, "source")
 		defer os.RemoveAll(build.Dir) // Run removes any remains
 		if err := checkOut(ctx, b.Commit, build.Dir); err != nil {
@@ -82,7 +84,7 @@ func (b *Binary) build(ctx context.Context) (err error) {
 		}
 	}
 	if said, err := build.CombinedOutput(); err != nil {
-		return errors.Join(err, errors.New(string(said)))
+		return errors.Join(err, context.Cause(ctx), errors.New(string(said)))
 	}
 	return nil
 }
