@@ -9,14 +9,17 @@ ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/e2e/ma
 	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
-# The tests of ROOT_PACKAGES and of whole hosts mostly wait, so the other tests run meanwhile.
+# `make manual` tests all guides.
+MAIN_GUIDES := FiveGuides|LaptopRuns|LaptopThief|ApplyGives
+
+# The tests of ROOT_PACKAGES and MAIN_GUIDES mostly wait, so the other tests run meanwhile.
 .PHONY: privileged
 privileged: lab-programs ## Run the tests that need root
 	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
 	@$(TEST) -p 3 -parallel 3 $(TESTFLAGS) $(ROOT_PACKAGES) & packages=$$!; \
-	$(MAKE) --no-print-directory privileged-hosts & hosts=$$!; \
+	$(TEST) -run '$(MAIN_GUIDES)' $(TESTFLAGS) ./internal/test/e2e/manual & guides=$$!; \
 	$(MAKE) --no-print-directory privileged-others || failed=yes; \
-	wait $$hosts || failed=yes; \
+	wait $$guides || failed=yes; \
 	wait $$packages && test -z "$$failed"
 
 .PHONY: privileged-others
@@ -25,10 +28,6 @@ privileged-others: enter
 	$(CONTAINED) -landlock=false $(GO) run ./internal/test/demo -bin bin/lab/secgossip
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
-
-.PHONY: privileged-hosts
-privileged-hosts:
-	$(TEST) -run 'FiveGuides|LaptopRuns|LaptopThief|ApplyGives' $(TESTFLAGS) ./internal/test/e2e/manual
 	@$(MAKE) --no-print-directory installed TESTFLAGS='-skip Playbook $(TESTFLAGS)'
 
 # CONTAINED runs a command with Docker's default capabilities, a similar seccomp filter, and no cgroups or network.
@@ -53,7 +52,7 @@ manual: ## The commands of the manual work on hosts with systemd; needs root
 .PHONY: installed
 installed: ## Packages make a bare host a member, in a minute
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
-	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages
+	$(TEST) -count 1 $(TESTFLAGS) ./internal/test/e2e/packaging -packages $(CURDIR)/bin/packages
 
 # The packages of LAST_RELEASE get a low version, because they are built without git.
 LAST_RELEASE := 7ed7d0f5

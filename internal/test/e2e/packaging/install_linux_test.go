@@ -6,6 +6,7 @@ import (
 )
 
 func TestLaptopTakesBareHostsToARunningHandler(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	const install = "secgossip install packages --via "
 	f.run(1, "secgossip invite web-1 --via "+debLogin, "is not installed", "secgossip .*install PACKAGES")

@@ -53,6 +53,7 @@ var formats = map[string]format{
 const maxSetupTime = time.Minute
 
 func TestPackagesMakeABareHostAMember(t *testing.T) {
+	t.Parallel()
 	for name, f := range formats {
 		t.Run(name, func(t *testing.T) { f.try(t) })
 	}
