@@ -49,10 +49,11 @@ fmt: ## All files are formatted
 vet: ## go vet finds nothing
 	set -e; for module in $(LINTED); do (cd $$module && $(GO) vet ./...); done
 
+# `go tool` ignores the build flags in GOFLAGS, so it would compile the standard library again.
 .PHONY: lint
 lint: ## staticcheck finds nothing
-	set -e; staticcheck=$$($(GO) tool -n -modfile=tools/go.mod staticcheck); \
-	for module in $(LINTED); do (cd $$module && "$$staticcheck" ./...); done
+	$(GO) build -modfile=tools/go.mod -ldflags=-w -o bin/staticcheck honnef.co/go/tools/cmd/staticcheck
+	set -e; for module in $(LINTED); do (cd $$module && "$(CURDIR)/bin/staticcheck" ./...); done
 
 .PHONY: imports
 imports: ## The source tree keeps to its layout
@@ -120,4 +121,4 @@ agents: lab-programs ## All other long tests pass, also those of real agents
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat
 compat: lab-programs ## Clients written for Serf work
-	cd compat && $(GO) test -count 1 $(TESTFLAGS) ./...
+	cd compat && $(TEST) -count 1 $(TESTFLAGS) ./...

@@ -92,7 +92,7 @@ SCANNED := ./cmd/... $(PUBLIC:%=./%/...)
 
 .PHONY: vulnerabilities
 vulnerabilities: ## govulncheck finds nothing in the product or this Go; needs the internet
-	$(GO) tool -modfile=tools/go.mod govulncheck $(VULNDB:%=-db %) $(SCANNED)
+	$(GO) run -modfile=tools/go.mod golang.org/x/vuln/cmd/govulncheck $(VULNDB:%=-db %) $(SCANNED)
 
 # The experiment does not go with the race detector. With it the standard library is
 # compiled once more. The last line builds the program with it, too.
