@@ -90,6 +90,7 @@ seeds:
 # VULNDB may name a local copy of the database, as in VULNDB=file:///srv/vulndb.
 SCANNED := ./cmd/... $(PUBLIC:%=./%/...)
 
+# Unlike `go tool`, `go run` reuses the standard library that the other targets have compiled.
 .PHONY: vulnerabilities
 vulnerabilities: ## govulncheck finds nothing in the product or this Go; needs the internet
 	$(GO) run -modfile=tools/go.mod golang.org/x/vuln/cmd/govulncheck $(VULNDB:%=-db %) $(SCANNED)

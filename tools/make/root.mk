@@ -9,7 +9,7 @@ ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/e2e/ma
 	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
 
-# `make manual` tests all guides.
+# The tests of the manual that `make privileged` runs. `make manual` runs all of them.
 MAIN_GUIDES := FiveGuides|LaptopRuns|LaptopThief|ApplyGives
 
 # The tests of ROOT_PACKAGES and MAIN_GUIDES mostly wait, so the other tests run meanwhile.
