@@ -25,9 +25,10 @@ var (
 	sixth   = release{&lab.Binary{Commit: "62359a56"}, "1.11"}
 	seventh = release{&lab.Binary{Commit: "2c3b2baf"}, "1.11"}
 	eighth  = release{&lab.Binary{Commit: "7ed7d0f5"}, "1.11"}
+	ninth   = release{&lab.Binary{Commit: "c02b3bad"}, "1.11"}
 
 	// releases lists all releases, oldest first.
-	releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth}
+	releases = []release{first, second, third, fourth, fifth, sixth, seventh, eighth, ninth}
 	// releasesWithValues lists the releases that have values and trust lists, and earlyReleases lists the others.
 	earlyReleases, releasesWithValues = releases[:3], releases[3:]
 	// releasesWithHistory lists the releases that have a history of runs, lists of agents and temporary hosts.
