@@ -75,6 +75,19 @@ func TestClientCannotMoveALamportClockFarAhead(t *testing.T) {
 	})
 }
 
+// Hosts trust a Lamport time as soon as it is within the tolerated skew. The next event must then have a higher time.
+func TestEventFollowsTheHighestLamportTimeThatAClientCanSign(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		highest := uint64(time.Now().Add(pki.Tolerance).UnixMilli()) + rpcauth.MaxLamportAhead
+		c.client("memo", "event:*").fireWithSkew(a, pki.Tolerance, highest)
+		time.Sleep(pki.Tolerance + time.Second)
+		if got := rpcauth.LamportTime(time.Now(), a.node.EventTime()); got <= highest {
+			t.Errorf("the next event has the time %d, want more than %d", got, highest)
+		}
+	})
+}
+
 func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()

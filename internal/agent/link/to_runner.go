@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/runs/sequence"
 )
 
 // This file declares the messages without a result that the network process sends. The runner does not trust that
@@ -53,8 +52,7 @@ type SignedEvent struct {
 	Payload []byte // set if Raw contains only the payload's digest
 	Number  uint64 // identifies the event in Progress.BegunEvents
 
-	IsReplaced bool              // coalescing has superseded the event, so no handler runs
-	Position   sequence.Position // the runner cannot verify it
+	IsReplaced bool // coalescing has superseded the event, so no handler runs
 }
 
 func (e *SignedEvent) isValid() bool {

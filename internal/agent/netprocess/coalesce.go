@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -180,15 +179,16 @@ func (c *memberCoalescer) emitPending() {
 }
 
 // eventCoalescer coalesces user events that have the Coalesce flag. For each name, it delivers only the
-// latest events. Superseded events count as handled, and remain in the node's journal.
+// events with the latest Lamport time. Superseded events count as handled, and remain in the node's journal.
 type eventCoalescer struct {
 	*batchTimer
 	emit         func(secgossip.Event)
 	onSuperseded func(secgossip.Event)
 
 	mu            sync.Mutex
-	pendingEvents []*secgossip.Event // undelivered events in order of arrival
-	bytes         int                // total size of the pending events
+	pendingEvents []secgossip.Event // undelivered events in order of arrival
+	latestLTime   map[string]uint64 // Lamport time of the pending events, by event name
+	bytes         int               // total size of the pending events
 }
 
 const (
@@ -199,7 +199,7 @@ const (
 )
 
 func newEventCoalescer(emit, leftOut func(secgossip.Event)) *eventCoalescer {
-	c := &eventCoalescer{emit: emit, onSuperseded: leftOut}
+	c := &eventCoalescer{emit: emit, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
@@ -215,39 +215,32 @@ func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 func (c *eventCoalescer) mustFlushBefore(e secgossip.Event, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	hasSameName := slices.ContainsFunc(c.pendingEvents, func(p *secgossip.Event) bool { return p.Name == e.Name })
+	_, hasSameName := c.latestLTime[e.Name]
 	return hasSameName || len(c.pendingEvents) > 0 && now.Sub(e.Issued) >= quiescentPeriod
 }
 
-// supersedes reports whether a is a later event than b, with the same name. The sequence of an origin decides between
-// its own events, because a client chooses the Lamport time.
-func supersedes(a, b *secgossip.Event) bool {
-	if a.Name != b.Name {
-		return false
-	}
-	if first, second := private.Get(a), private.Get(b); first.SharesSequence(second) {
-		return first.Number > second.Number
-	}
-	return a.LTime > b.LTime
-}
-
-// addUserEvent queues e and drops the pending events that e supersedes. If a pending event supersedes e, addUserEvent
-// drops e.
+// addUserEvent queues e and drops the events of the same name that have an older Lamport time. If a newer event is
+// pending, addUserEvent drops e.
 func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
 	c.mu.Lock()
+	newest, ok := c.latestLTime[e.Name]
 	var out []secgossip.Event
-	if slices.ContainsFunc(c.pendingEvents, func(p *secgossip.Event) bool { return supersedes(p, &e) }) {
+	switch {
+	case ok && e.LTime < newest:
 		out = append(out, e)
-	} else {
-		c.pendingEvents = slices.DeleteFunc(c.pendingEvents, func(p *secgossip.Event) bool {
-			if !supersedes(&e, p) {
+	case ok && e.LTime > newest:
+		c.pendingEvents = slices.DeleteFunc(c.pendingEvents, func(p secgossip.Event) bool {
+			if p.Name != e.Name {
 				return false
 			}
-			out = append(out, *p)
-			c.bytes -= eventSize(*p)
+			out = append(out, p)
+			c.bytes -= eventSize(p)
 			return true
 		})
-		c.pendingEvents = append(c.pendingEvents, &e)
+		fallthrough
+	default:
+		c.pendingEvents = append(c.pendingEvents, e)
+		c.latestLTime[e.Name] = e.LTime
 		c.bytes += eventSize(e)
 	}
 	full := len(c.pendingEvents) >= maxPendingEvents || c.bytes >= maxPendingBytes
@@ -268,9 +261,10 @@ func (c *eventCoalescer) emitPending() {
 	c.mu.Lock()
 	pending := c.pendingEvents
 	c.pendingEvents = nil
+	clear(c.latestLTime)
 	c.bytes = 0
 	c.mu.Unlock()
 	for _, e := range pending {
-		c.emit(*e)
+		c.emit(e)
 	}
 }

@@ -16,8 +16,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
-	"github.com/secgossip/secgossip/internal/private"
-	"github.com/secgossip/secgossip/internal/runs/sequence"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -174,22 +172,6 @@ func TestOnlyLatestEventOfANameIsDelivered(t *testing.T) {
 	})
 	wantDelivered(t, got, "1s restart:other", "1s deploy:new", "1s deploy:of the same time")
 	wantDelivered(t, leftOut, "deploy:old", "deploy:late")
-}
-
-func TestSequenceOfAnOriginDecidesWhichEventIsDelivered(t *testing.T) {
-	got, leftOut := runEventCoalescer(t, func(_ func(string, uint64, string), c *eventCoalescer) {
-		add := func(payload string, ltime uint64, at sequence.Position) {
-			e := secgossip.Event{Name: "deploy", LTime: ltime, Payload: []byte(payload), Coalesce: true}
-			*private.Edit(&e) = at
-			c.addUserEvent(e)
-		}
-		add("first", 8, sequence.Position{Number: 1})
-		add("third", 7, sequence.Position{Number: 3})
-		add("second", 9, sequence.Position{Number: 2})
-		add("other origin", 6, sequence.Position{Node: 1, Number: 4})
-	})
-	wantDelivered(t, got, "1s deploy:third")
-	wantDelivered(t, leftOut, "deploy:first", "deploy:second", "deploy:other origin")
 }
 
 func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -58,7 +57,7 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 		return err
 	}
 	signed := &link.SignedEvent{
-		Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced, Position: private.Get(e),
+		Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced,
 	}
 	if e.Size > 0 {
 		signed.Payload = e.Payload
@@ -67,11 +66,12 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 }
 
 // noteMissed records that an event expired before its handlers could begin. It reports whether a handler may
-// have missed the event. After a crash, the node also passes events whose handlers had begun.
+// have missed the event. After a crash, the node also passes events whose handlers had begun. A member can also
+// send a replaced event again, and an operator who repeated that event would undo the later event.
 func (r *runnerClient) noteMissed(e secgossip.Event) bool {
 	r.outcomes.Acknowledge(e.Key())
 	known := r.outcomes.Lookup(e.ID)
-	if !r.wantsEvent(e.Name) || known.HasBegun || known.Runs > 0 && known.WaitingCount == 0 {
+	if !r.wantsEvent(e.Name) || known.HasBegun || known.Runs+known.DroppedCount > 0 && known.WaitingCount == 0 {
 		return false
 	}
 	r.outcomes.Change(e.ID, func(o *outcome.Outcome) { o.MissedCount = 1 })

@@ -52,6 +52,7 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 func TestEventWhoseHandlersHadBegunIsNotMissed(t *testing.T) {
 	for before, want := range map[outcome.Outcome]bool{
 		{}: true, {WaitingCount: 1}: true, {WaitingCount: 1, HasBegun: true}: false, {Runs: 1}: false,
+		{DroppedCount: 1}: false, {DroppedCount: 1, WaitingCount: 1}: true,
 	} {
 		r, e := newRunnerClient(nil), secgossip.Event{Name: "deploy"}
 		r.outcomes.Change(e.ID, func(o *outcome.Outcome) { *o = before })

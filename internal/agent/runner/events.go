@@ -39,7 +39,7 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 		r.folder.awaitUpdate()
 		// A power cut can remove the outcome of a run, so only the journal shows that the run has begun.
 		isReplaced := m.IsReplaced && !r.handlers.HasStarted(event)
-		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(single, m.Position, isReplaced, time.Now()) {
+		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(single, isReplaced, time.Now()) {
 			r.skipEvent(single.ID, event)
 		} else {
 			r.handlers.Dispatch(event)

@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/internal/runs/sequence"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -22,8 +21,8 @@ import (
 // that, for example while the network is split. The runner skips a late event that allows coalescing. It runs any other
 // late event, and reports the run.
 //
-// The sequence of an origin decides between its own events. Times decide between different origins, and across a
-// restart of the origin or of this agent.
+// Threat C05: the Lamport time that the client has signed decides which event is later. The origin's sequence must not
+// decide, because any member can sign an event again as its origin.
 
 const (
 	// concurrencyWindow is the time within which two events count as simultaneous, if they were both fired and both
@@ -35,9 +34,6 @@ const (
 
 	// maxOrderEntries limits the names and the ids that an eventOrder stores.
 	maxOrderEntries = maxStoredOutcomes
-
-	// maxSequences limits the sequences that an eventOrder stores for each name. The oldest sequence is removed first.
-	maxSequences = 16
 
 	// maxReportedLateRuns limits the late runs in a status report.
 	maxReportedLateRuns = 16
@@ -51,98 +47,63 @@ var errLate = errors.New("a later event of this name has replaced it")
 // eventOrder finds late events. The file of outcomes restores it after a restart. The zero value is ready to use.
 type eventOrder struct {
 	mu           sync.Mutex
-	latestByName map[string]latestEvents
+	latestByName map[string]arrival       // the event with the highest Lamport time
 	lateIDs      []outcome.ID             // recent late events, oldest first
 	lateRuns     map[string]storedOutcome // by name, if the last event that ran under this name was late
-}
-
-// latestEvents holds the events of one name with the highest Lamport time and with the latest time of issue. They
-// differ if a client's clock is behind.
-type latestEvents struct {
-	byLTime, byClock arrival
-	positions        []sequence.Position // highest position of each sequence, oldest first
-}
-
-// hasLaterPosition reports whether an event that follows at in its sequence has arrived.
-func (l latestEvents) hasLaterPosition(at sequence.Position) bool {
-	i := slices.IndexFunc(l.positions, at.SharesSequence)
-	return i >= 0 && l.positions[i].Number > at.Number
-}
-
-// storePosition stores at as the highest position of its sequence.
-func (l *latestEvents) storePosition(at sequence.Position) {
-	others := slices.DeleteFunc(l.positions, at.SharesSequence)
-	l.positions = append(others[max(0, len(others)+1-maxSequences):], at)
 }
 
 // arrival describes an event that has arrived.
 type arrival struct {
 	ltime     uint64
-	issuedAt  time.Time
-	arrivedAt time.Time         // zero after a restart
-	position  sequence.Position // zero after a restart
+	arrivedAt time.Time // zero after a restart
 }
 
-// isAfter reports whether a makes e late, which has the position at. Clients reserve Lamport times in advance, so a
-// lower time alone does not prove an earlier event.
-func (a arrival) isAfter(e *rpcauth.Event, at sequence.Position, now time.Time) bool {
-	if a.position.SharesSequence(at) {
-		return a.position.Number > at.Number
-	}
-	lead := a.leadOver(e, now)
-	isSimultaneous := lead < concurrencyWindow && now.Sub(a.arrivedAt) < concurrencyWindow
-	return a.ltime > e.LTime && lead > 0 && (e.Coalesce || !isSimultaneous)
+// isAfter reports whether a makes e late. A rollout reserves the Lamport time of its steps in advance, so a must also
+// follow the time of issue. For other events, that time never exceeds the Lamport time.
+func (a arrival) isAfter(e *rpcauth.Event, now time.Time) bool {
+	isSimultaneous := a.leadOver(e, now) < concurrencyWindow && now.Sub(a.arrivedAt) < concurrencyWindow
+	return a.ltime > max(e.LTime, uint64(e.Issued.UnixMilli())) && (e.Coalesce || !isSimultaneous)
 }
 
-// leadOver returns how long after e the event of a was fired. If only that event came from the future, its client's
+// leadOver returns how long after e the event of a was fired. If only that event came from the future, a client's
 // clock is ahead, so its arrival counts. If e also comes from the future, the local clock is behind.
 func (a arrival) leadOver(e *rpcauth.Event, now time.Time) time.Duration {
-	if !a.arrivedAt.IsZero() && a.arrivedAt.Before(a.issuedAt) && e.Issued.Sub(now) <= concurrencyWindow {
-		return a.arrivedAt.Sub(e.Issued)
+	firedAt := time.UnixMilli(int64(a.ltime))
+	if a.arrivedAt.Before(firedAt) && e.Issued.Sub(now) <= concurrencyWindow {
+		firedAt = a.arrivedAt
 	}
-	return a.issuedAt.Sub(e.Issued)
+	return firedAt.Sub(time.UnixMilli(int64(e.LTime)))
 }
 
 // addEvent records a new event, and reports whether it is late.
-func (o *eventOrder) addEvent(e *rpcauth.Event, at sequence.Position, now time.Time) (isLate bool) {
+func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	latest := o.latestByName[e.Name]
 	// A stored Lamport time in the future stems from a wrong clock. Replace it, or all new events would be late.
-	if latest.byLTime.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
-		latest = latestEvents{positions: latest.positions}
+	if latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
+		latest = arrival{}
 	}
-	if latest.hasLaterPosition(at) {
+	if latest.isAfter(e, now) {
 		o.markLateLocked(e.ID)
 		return true
 	}
-	latest.storePosition(at)
-	if latest.byLTime.isAfter(e, at, now) || latest.byClock.isAfter(e, at, now) {
-		o.storeLatestLocked(e.Name, latest) // the event may still run, so its position counts
-		o.markLateLocked(e.ID)
-		return true
+	if e.LTime >= latest.ltime {
+		o.storeLatestLocked(e.Name, arrival{ltime: e.LTime, arrivedAt: now})
 	}
-	arrived := arrival{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now, position: at}
-	if e.LTime >= latest.byLTime.ltime {
-		latest.byLTime = arrived
-	}
-	if latest.byClock.leadOver(e, now) <= 0 {
-		latest.byClock = arrived
-	}
-	o.storeLatestLocked(e.Name, latest)
 	return false
 }
 
-// storeLatestLocked stores the latest events of a name. If there are too many names, it removes the oldest name.
-func (o *eventOrder) storeLatestLocked(name string, e latestEvents) {
+// storeLatestLocked stores the latest event of a name. If there are too many names, it removes the oldest name.
+func (o *eventOrder) storeLatestLocked(name string, e arrival) {
 	if o.latestByName == nil {
-		o.latestByName = make(map[string]latestEvents)
+		o.latestByName = make(map[string]arrival)
 	}
 	o.latestByName[name] = e
 	if len(o.latestByName) > maxOrderEntries {
 		oldest := name
 		for other, latest := range o.latestByName {
-			if latest.byLTime.ltime < o.latestByName[oldest].byLTime.ltime {
+			if latest.ltime < o.latestByName[oldest].ltime {
 				oldest = other
 			}
 		}
@@ -195,10 +156,9 @@ func (o *eventOrder) restore(all []storedOutcome) {
 		if s.isLate {
 			o.markLateLocked(s.id)
 		}
-		isLatest := s.ltime > o.latestByName[s.name].byLTime.ltime
+		isLatest := s.ltime > o.latestByName[s.name].ltime
 		if isLatest && (len(all) < maxStoredOutcomes || s.value.WaitingCount == 0) {
-			restored := arrival{ltime: s.ltime, issuedAt: time.UnixMilli(int64(s.ltime))}
-			o.storeLatestLocked(s.name, latestEvents{byLTime: restored, byClock: restored})
+			o.storeLatestLocked(s.name, arrival{ltime: s.ltime})
 		}
 	}
 }
@@ -215,7 +175,7 @@ func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
 // mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
 // coalescing. An event that coalescing has replaced counts as late. An event that is delivered again after a restart
 // is skipped if it already counts as not run, for any reason.
-func (p *progress) mustSkip(e *rpcauth.Event, at sequence.Position, isReplaced bool, now time.Time) bool {
+func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bool {
 	if o := p.outcomes.Lookup(e.ID); o != (outcome.Outcome{}) {
 		return o.DroppedCount > 0 && o.WaitingCount+o.Runs == 0
 	}
@@ -223,7 +183,7 @@ func (p *progress) mustSkip(e *rpcauth.Event, at sequence.Position, isReplaced b
 		p.order.markLate(e.ID)
 		return true
 	}
-	return p.order.addEvent(e, at, now) && e.Coalesce
+	return p.order.addEvent(e, now) && e.Coalesce
 }
 
 // skipEvent records that no handler runs for an event. An event that was dropped before keeps its outcome.

@@ -11,7 +11,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/internal/runs/sequence"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -26,7 +25,7 @@ func deployAt(number int, issued time.Time, canCoalesce bool) *rpcauth.Event {
 // runDeploy records the arrival and a successful run of an event.
 func runDeploy(t *testing.T, p *progress, e *rpcauth.Event) {
 	t.Helper()
-	if p.mustSkip(e, sequence.Position{}, false, time.Now()) {
+	if p.mustSkip(e, false, time.Now()) {
 		t.Fatalf("event %s is skipped, want a run", e.IDText())
 	}
 	run := handler.Event{Kind: handler.KindUser, Name: e.Name, LTime: e.LTime, EventID: e.IDText(), Expires: e.Expires}
@@ -38,6 +37,8 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 	now := time.Now()
 	otherName, reservedTime := deployAt(2, now.Add(-time.Minute), true), deployAt(2, now.Add(time.Second), true)
 	otherName.Name, reservedTime.LTime = "restart", 1
+	followsFastClock := deployAt(2, now.Add(time.Second), true)
+	followsFastClock.LTime = uint64(now.Add(time.Minute).UnixMilli()) + 1
 	for name, test := range map[string]struct {
 		latest time.Time
 		next   *rpcauth.Event
@@ -51,13 +52,15 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 		"simultaneous and coalescing": {now, deployAt(2, now.Add(-time.Millisecond), true), 0, true},
 		"simultaneous but delayed":    {now, deployAt(2, now.Add(-time.Millisecond), false), time.Minute, true},
 		"only its Lamport time":       {now, reservedTime, time.Second, false},
-		"after a clock that is ahead": {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), 0, false},
+		"with a clock that is ahead":  {now.Add(time.Minute), deployAt(2, now.Add(time.Second), false), 0, false},
+		"after a clock that is ahead": {now.Add(time.Minute), followsFastClock, 0, false},
+		"its agent lacks the latest":  {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), 0, true},
 		"on a host with a slow clock": {now.Add(time.Minute), deployAt(2, now.Add(time.Minute/2), true), 0, true},
 		"after all clocks were ahead": {now, deployAt(2, now.Add(-time.Hour), true), -time.Hour, false},
 	} {
 		var order eventOrder
-		order.addEvent(deployAt(1, test.latest, false), sequence.Position{}, now)
-		if got := order.addEvent(test.next, sequence.Position{}, now.Add(test.delay)); got != test.isLate {
+		order.addEvent(deployAt(1, test.latest, false), now)
+		if got := order.addEvent(test.next, now.Add(test.delay)); got != test.isLate {
 			t.Errorf("%s: late is %t, want %t", name, got, test.isLate)
 		}
 	}
@@ -68,42 +71,32 @@ func TestClientWithASlowClockHidesNoLateEvent(t *testing.T) {
 	first, slow := deployAt(1, now, false), deployAt(2, now.Add(-time.Minute), false)
 	slow.LTime = first.LTime + 1
 	var order eventOrder
-	if order.addEvent(first, sequence.Position{}, now) || order.addEvent(slow, sequence.Position{}, now) {
+	if order.addEvent(first, now) || order.addEvent(slow, now) {
 		t.Error("got a late event among rising Lamport times, want none")
 	}
-	if !order.addEvent(deployAt(3, now.Add(-time.Minute/2), false), sequence.Position{}, now) {
+	if !order.addEvent(deployAt(3, now.Add(-time.Minute/2), false), now) {
 		t.Error("an event from before the first event is not late")
 	}
 }
 
-func TestSequenceOfAnOriginDecidesWhichEventIsLate(t *testing.T) {
-	type arrived struct {
-		at  sequence.Position
-		age time.Duration // by the client's clock, which also sets the Lamport time
-	}
-	first, second := sequence.Position{Number: 1}, sequence.Position{Number: 2}
-	otherNode, otherRun := sequence.Position{Node: 1, Number: 1}, sequence.Position{RunID: 1, Number: 1}
-	for name, test := range map[string]struct {
-		events     []arrived
-		isLastLate bool
-	}{
-		"a slow client overtakes":   {[]arrived{{second, time.Minute}, {first, 0}}, true},
-		"a slow client follows":     {[]arrived{{first, 0}, {second, time.Minute}}, false},
-		"another origin in between": {[]arrived{{second, time.Minute}, {otherNode, time.Second}, {first, 0}}, true},
-		"after a late event":        {[]arrived{{otherNode, time.Second}, {second, time.Minute}, {first, 0}}, true},
-		"one batch":                 {[]arrived{{first, 0}, {first, 0}}, false},
-		"later at another origin":   {[]arrived{{second, time.Minute}, {otherNode, 0}}, false},
-		"the origin has restarted":  {[]arrived{{second, time.Minute}, {otherRun, 0}}, false},
-		"earlier at another origin": {[]arrived{{otherNode, 0}, {second, time.Minute}}, true},
-	} {
-		var order eventOrder
-		var isLate bool
-		now := time.Now()
-		for i, e := range test.events {
-			isLate = order.addEvent(deployAt(i, now.Add(-e.age), true), e.at, now)
-		}
-		if isLate != test.isLastLate {
-			t.Errorf("%s: late is %t, want %t", name, isLate, test.isLastLate)
+// Threat C05: a member can choose the order and the time of arrival, but not which event is later.
+func TestOnlyTheOlderEventIsLateWithAnyClocksAndArrival(t *testing.T) {
+	const skew = 55 * time.Second
+	begin := time.Now()
+	for _, ahead := range [][2]time.Duration{{0, 0}, {skew, skew}, {-skew, -skew}, {skew, -skew}, {-skew, skew}} {
+		older, newer := deployAt(1, begin.Add(ahead[0]), true), deployAt(2, begin.Add(time.Second+ahead[1]), true)
+		newer.LTime = rpcauth.LamportTime(newer.Issued, older.LTime+1)
+		for _, delay := range []time.Duration{0, 2 * skew} {
+			for first, second := range map[*rpcauth.Event]*rpcauth.Event{older: newer, newer: older} {
+				var running, restarted eventOrder
+				running.addEvent(first, begin.Add(time.Second))
+				restarted.restore([]storedOutcome{{name: first.Name, ltime: first.LTime}})
+				now, want := begin.Add(time.Second+delay), second == older
+				if a, b := running.addEvent(second, now), restarted.addEvent(second, now); a != want || b != want {
+					t.Errorf("clocks %v, delay %v: late is %t, and %t after a restart, want %t",
+						ahead, delay, a, b, want)
+				}
+			}
 		}
 	}
 }
@@ -173,17 +166,17 @@ func TestLateCoalescingEventIsSkippedAlsoIfItIsDeliveredAgain(t *testing.T) {
 func TestReplacedEventIsSkippedAlsoIfItIsDeliveredAgainAlone(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	p, replaced := storedProgress(path), deployAt(1, now, true)
-	if p.mustSkip(deployAt(2, now, false), sequence.Position{}, true, now) {
+	if p.mustSkip(deployAt(2, now, false), true, now) {
 		t.Error("an event that forbids coalescing is skipped, want a run")
 	}
-	if !p.mustSkip(replaced, sequence.Position{}, true, now) {
+	if !p.mustSkip(replaced, true, now) {
 		t.Fatal("the replaced event runs, want a skip")
 	}
 	skipped := eventNumber(1)
 	skipped.Name = replaced.Name
 	p.changeOutcome(skipped, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
 	p, _ = restartProgress(t, path)
-	if !p.mustSkip(replaced, sequence.Position{}, false, now) {
+	if !p.mustSkip(replaced, false, now) {
 		t.Error("after a restart the replaced event runs, want a skip")
 	}
 }
@@ -196,7 +189,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	runDeploy(t, p, deployAt(2, now, true))
 
 	p, _ = restartProgress(t, path)
-	if p.mustSkip(first, sequence.Position{}, false, now) {
+	if p.mustSkip(first, false, now) {
 		t.Error("the event is skipped, want a run")
 	}
 }
@@ -205,7 +198,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 func TestDroppedEventIsSkippedIfItIsDeliveredAgain(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	storedProgress(path).changeOutcome(eventNumber(1), func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
-	if p, _ := restartProgress(t, path); !p.mustSkip(deployAt(1, now, false), sequence.Position{}, false, now) {
+	if p, _ := restartProgress(t, path); !p.mustSkip(deployAt(1, now, false), false, now) {
 		t.Error("after a restart the dropped event runs, want a skip")
 	}
 }

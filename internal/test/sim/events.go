@@ -45,6 +45,9 @@ func (s *step) fireRandomEvent() {
 	e := s.newEvent(pick(s, "work", "work", "work", "again", "ship"), s.pickFilter())
 	c, at := s.pickClient(), s.pickAgent()
 	s.fireEvent(c, at, e, pick(s, waitNone, waitNone, waitNone, waitReceived, waitDone, waitDone))
+	if e.name == "ship" && s.oneIn(2) {
+		s.fireSuccessor(e)
+	}
 }
 
 // fireBurst fires events like a script, so that runs wait in queues.
@@ -167,7 +170,7 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 }
 
 // checkOrder checks that no later event from the same origin has run before. If an event was held up, it may run late
-// with a mark. A coalescing event never runs late.
+// with a mark. A coalescing event never runs late, whichever origin the later event has.
 func (h *host) checkOrder(e *event, r *run) {
 	w := h.world
 	i := slices.IndexFunc(h.started, func(other *run) bool {
@@ -175,6 +178,9 @@ func (h *host) checkOrder(e *event, r *run) {
 			return false
 		}
 		later := w.tasks[other.input].event
+		if e.name == "ship" && later.isLaterThan(e) {
+			return true
+		}
 		return later.origin == e.origin && !e.acceptedAt.IsZero() && e.acceptedAt.Before(later.firedAt)
 	})
 	since := e.firedAt

@@ -94,7 +94,7 @@ func (w *world) checkResult(command string, e *event, h *host, state string, has
 	case stateRestarted:
 		isTrue = wasDisturbed
 	case stateNotRun:
-		isTrue = slices.Contains(facts, "") && (wasDisturbed || !e.isFor(h) || e.name == "ship")
+		isTrue = slices.Contains(facts, "") && (wasDisturbed || !e.isFor(h) || w.hasReplacement(e))
 	case stateNoHandler:
 		isTrue = !hasHandler
 		excuse = "" // an unknown result must not count as "no runs"
@@ -165,12 +165,9 @@ func (s *step) askOutcome(at *host, e *event) map[*host]string {
 // excuseRun returns the reason why a selected host need not run the event.
 func (e *event) excuseRun(h *host) excuse {
 	isOriginLost := e.origin.eviction != nil || e.origin.hadTrouble(wiped, e.firedAt)
-	isCoalesced := e.name == "ship" && slices.ContainsFunc(h.started, func(r *run) bool {
-		return r.program == "ship" && r.input != e.number && r.startedAt.After(e.firedAt.Add(-2*maxSkew))
-	})
 	return cmp.Or(
 		clientEvicted.onlyIf(e.client.eviction != nil),
-		eventReplaced.onlyIf(isCoalesced),
+		eventReplaced.onlyIf(e.isReplacedOn(h)),
 		originIsLost.onlyIf(isOriginLost && !slices.Contains(e.confirmed, h.name)),
 		clockIsWrong.onlyIf(e.hadTrouble(h, wrongClock)),
 		eventExpired.onlyIf(h.hadTrouble(weeksPass, e.firedAt)),

@@ -4,8 +4,11 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // overtakeWithSlowClient fires two coalescing events through one origin. The second client's clock is behind. The first
@@ -37,4 +40,38 @@ func (s *step) overtakeWithSlowClient() {
 		s.failf("replaced events are reported", "got %q for the older event, want %q", state, stateNotRun)
 	}
 	s.recoverCluster()
+}
+
+// swapEventsAsOrigin lets a hacked member sign two coalescing events again as their origin, in reverse order. A
+// returning host meets only that member, and must end on the newer event.
+//
+// Past fault: The host skipped the newer event, because the sequence of the origin decided.
+func (s *step) swapEventsAsOrigin() {
+	s.foundCluster(plainTraits(3, 1))
+	origin, hacked, h := s.members[0], s.members[1], s.members[2]
+	hacked.killAgent()
+	h.killAgent()
+	older, newer := s.newEvent("ship", filter{}), s.newEvent("ship", filter{})
+	s.users.Go(func() {
+		time.Sleep(s.healingTime() / 2)
+		for _, e := range []*event{older, newer} {
+			e.payload = fmt.Sprint(e.number)
+			s.fireEvent(s.admin, origin, e, waitNone)
+		}
+	})
+	var copies []secgossip.Event
+	hacked.runOwnNode(origin, func(e secgossip.Event) { copies = append(copies, e) },
+		func(*secgossip.Node) error { return nil })
+	origin.killAgent()
+	h.startAgent()
+	hacked.runOwnNode(h, nil, func(node *secgossip.Node) error {
+		for _, e := range slices.Backward(copies) {
+			if _, err := node.Fire(e.Raw, e.ClientKey[:]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	s.expectf("events run in order", newer.hasBegunOn(h) && !older.hasBegunOn(h),
+		"the runs on %s are %q and %q, want only the newer event", h.name, older.statesOn(h), newer.statesOn(h))
 }

@@ -51,17 +51,18 @@ func NewClocks(folder Folder, now func() time.Time) *Clocks {
 // at this value, so that a client cannot push the clocks far into the future.
 func (c *Clocks) maxAcceptedTime() uint64 { return uint64(c.now().Add(pki.Tolerance).UnixMilli()) }
 
-// WitnessEvent advances the event clock past the time of a verified event.
-func (c *Clocks) WitnessEvent(time uint64) { c.witness(&c.times.Event, time) }
+// WitnessEvent advances the event clock past the time of a verified event. Such a time can exceed maxAcceptedTime by
+// pki.Tolerance. The clock stores all of it, because hosts would otherwise skip the next events of that name as late.
+func (c *Clocks) WitnessEvent(time uint64) { c.witness(&c.times.Event, time, pki.Tolerance) }
 
 // WitnessQuery advances the query clock past the time of a verified query.
-func (c *Clocks) WitnessQuery(time uint64) { c.witness(&c.times.Query, time) }
+func (c *Clocks) WitnessQuery(time uint64) { c.witness(&c.times.Query, time, 0) }
 
 // WitnessMember advances the member clock past the time of a verified member record.
-func (c *Clocks) WitnessMember(time uint64) { c.witness(&c.times.Member, time) }
+func (c *Clocks) WitnessMember(time uint64) { c.witness(&c.times.Member, time, 0) }
 
-func (c *Clocks) witness(clock *uint64, seen uint64) {
-	seen = min(seen, c.maxAcceptedTime())
+func (c *Clocks) witness(clock *uint64, seen uint64, margin time.Duration) {
+	seen = min(seen, c.maxAcceptedTime()+uint64(margin.Milliseconds()))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	*clock = max(*clock, seen+1)

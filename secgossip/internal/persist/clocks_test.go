@@ -18,8 +18,12 @@ func TestWitnessedTimeIsCappedAtTheClockTolerance(t *testing.T) {
 		see(math.MaxUint64)
 	}
 	most := uint64(now.Add(pki.Tolerance).UnixMilli()) + 1
-	now = now.Add(time.Hour)
 	if got, want := c.Times(), (Times{most, most, most}); got != want {
+		t.Errorf("the clocks give out %v, want %v", got, want)
+	}
+	storedEvent := uint64(now.Add(2*pki.Tolerance).UnixMilli()) + 1
+	now = now.Add(time.Hour)
+	if got, want := c.Times(), (Times{storedEvent, most, most}); got != want {
 		t.Errorf("an hour later the clocks show %v, want %v", got, want)
 	}
 }
