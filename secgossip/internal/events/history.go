@@ -121,6 +121,7 @@ var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 // of further random members. It lists the members again after each log, because first may be the only known member yet.
 func (b *Bus) catchUp(first *guard.Peer) {
 	read, asked := 0, make(map[pki.Name]bool)
+	source := first.Name
 	for read < catchUpSources && len(asked) < 2*catchUpSources && b.ctx.Err() == nil {
 		members := append([]*guard.Peer{first}, b.config.Members.RandomPeers(wire.MaxRecords)...)
 		i := slices.IndexFunc(members, func(p *guard.Peer) bool {
@@ -138,12 +139,24 @@ func (b *Bus) catchUp(first *guard.Peer) {
 				slog.String("node", string(from.Name)), slog.Any("error", err))
 		} else {
 			read++
+			source = from.Name
 		}
 	}
 	if read > 0 || len(asked) == 0 && b.ctx.Err() == nil { // done if a log was read, or if no member can send its log
+		if read < 2 {
+			b.soleSource.Store(&source)
+		}
 		b.needsCatchUp.Store(false)
 		b.SaveSoon()
 	}
+}
+
+// needsSecondLog reports whether catchUp has relied on a single other member. Threat C06: that member may have hidden
+// the missed events.
+func (b *Bus) needsSecondLog(from *guard.Peer) bool {
+	source := b.soleSource.Load()
+	return source != nil && *source != from.Name && from.Record.Version().HasFeature(wire.History) &&
+		time.Since(b.openTime) < maxHistoryAge
 }
 
 // handleExpired processes an expired event from a member's log. It records the sequence number, and lists the
@@ -184,7 +197,10 @@ func (b *Bus) handleExpired(raw []byte) {
 			b.origins.baselineFor(marked.OriginSequence), b.config.Now())
 		b.queueArrivals(ready)
 	}
-	if err == nil && !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {
+	if err != nil || had || b.isStale(event, true) {
+		return
+	}
+	if event.isFor(string(b.config.Name), b.config.Members.OwnTags()) && b.missedEvents.markCounted(event.Key()) {
 		b.recordMissed(event)
 	}
 }

@@ -20,6 +20,9 @@ const (
 	// maxMissed is the maximum number of entries in the list of missed events. If the list is full, the
 	// oldest entry is dropped.
 	maxMissed = 64
+
+	// maxCountedKeys limits missedList.countedKeys. Further events may count twice.
+	maxCountedKeys = 4096
 )
 
 // isSupersededBy reports whether a delivered event makes a record of missed events obsolete. The event must have the
@@ -47,6 +50,26 @@ type missedList struct {
 
 	mu   sync.Mutex
 	list []persist.MissedEvent // oldest entry first
+
+	// countedKeys holds the missed events from the logs of members. The store has no numbers of a forgotten origin, so
+	// a second log brings its events again.
+	countedKeys map[persist.Key]bool
+}
+
+// markCounted records the key of a missed event, and reports whether it is new.
+func (m *missedList) markCounted(key persist.Key) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.countedKeys[key] {
+		return false
+	}
+	if m.countedKeys == nil {
+		m.countedKeys = make(map[persist.Key]bool)
+	}
+	if len(m.countedKeys) < maxCountedKeys {
+		m.countedKeys[key] = true
+	}
+	return true
 }
 
 // addMissed merges missed events into the entry with the same name or origin, and moves that entry to the end.

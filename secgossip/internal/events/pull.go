@@ -31,10 +31,11 @@ type pulls struct {
 
 // pull is the download of one payload.
 type pull struct {
-	event    Event
-	attempts int
-	nextTry  time.Time // earliest time of the next attempt
-	isActive bool      // a download is in progress
+	event        Event
+	otherOrigins []string // nodes besides event.Origin that have signed the event as its origin
+	attempts     int
+	nextTry      time.Time // earliest time of the next attempt
+	isActive     bool      // a download is in progress
 }
 
 const (
@@ -78,7 +79,10 @@ func (p *pulls) queuePull(event Event, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := event.Key()
-	if p.byKey[key] != nil {
+	if w := p.byKey[key]; w != nil {
+		if event.Origin != w.event.Origin && !slices.Contains(w.otherOrigins, event.Origin) {
+			w.otherOrigins = append(w.otherOrigins, event.Origin)
+		}
 		return true
 	}
 	if !p.clients.Take(event.ClientKey) {
@@ -179,12 +183,20 @@ func (p *pull) isQuickByPackets(origin *guard.Peer) bool {
 	return p.event.Size <= partsPerRequest*wire.PartSize && origin.Record.Version().HasFeature(wire.PayloadParts)
 }
 
+// pickOrigin returns a random origin of the event. Threat C06: the origin of the first copy may lack the payload.
+func (p *pull) pickOrigin() pki.Name {
+	if i := rand.IntN(len(p.otherOrigins) + 1); i < len(p.otherOrigins) {
+		return pki.Name(p.otherOrigins[i])
+	}
+	return pki.Name(p.event.Origin)
+}
+
 // pickPullSource chooses the member to download a payload from. Attempts alternate between the origin and
 // another target of the event, because all targets pull the payload. Members that can be dialed are preferred.
 // soon is true if the pull should wait for a free slot at the origin. The caller must hold pulls.mu.
 func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon bool) {
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
-	if origin := pki.Name(w.event.Origin); w.attempts%2 == 0 && origin != b.config.Name {
+	if origin := w.pickOrigin(); w.attempts%2 == 0 && origin != b.config.Name {
 		switch p, _ := b.config.Members.LivePeer(origin); {
 		case p == nil, w.attempts%4 == 0 && !b.transport.CanDial(p) && !w.isQuickByPackets(p):
 		case free(p):

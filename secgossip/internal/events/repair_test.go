@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -60,4 +61,25 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 		cancel()
 		b.tasks.Wait()
 	})
+}
+
+// Threat C10: the rate limits apply only after these queues.
+func TestFloodOfOneMemberLeavesRoomForSummariesAndReceipts(t *testing.T) {
+	b := newTestBus(t.Context())
+	countDropsAfter := func(sender pki.Name, packets int) [2]uint64 {
+		from := &guard.Peer{Name: sender}
+		for range packets {
+			err := errors.Join(b.ReceiveSummary(from, wire.PacketSummary, make([]byte, 16)),
+				b.ReceiveReceipt(from, wire.PacketReceipt, make([]byte, wire.ReceiptSize)))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return [2]uint64{b.counts.summariesDropped.Load(), b.counts.receiptsDropped.Load()}
+	}
+	before := countDropsAfter("liar", 2*receiptQueueSize)
+	if after := countDropsAfter("honest", 10); after != before || before[0] == 0 || before[1] == 0 {
+		t.Errorf("dropped summaries and receipts: %v after the flood, then %v, want only drops of the flood",
+			before, after)
+	}
 }

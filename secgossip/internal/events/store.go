@@ -27,16 +27,16 @@ type store struct {
 
 	mu              sync.Mutex
 	origins         map[wire.Origin]*originEvents
-	keys            map[persist.Key]struct{} // keys of the stored events
-	byAge           list.List                // *storedEvent values, oldest first
-	bytes           int                      // total size of the stored events
-	shares          map[[8]byte]*nodeShare   // stored events by origin node
-	lastUncached    map[wire.Origin]uint32   // highest sequence number of the valid events that are only in the log
-	displacedEvents []Event                  // waiting events of dropped runs, which are ready for delivery
-	hasSavedSummary bool                     // restoreSummary has loaded the summary of the previous run
-	hasPendingWork  bool                     // an event may be missing or waiting, so tick must run
-	lastEventAt     time.Time                // when the last event was added
-	activity        chan struct{}            // signals the first event after a quiet period
+	keys            map[persist.Key][][8]byte // keys of the stored events, each with its origin nodes
+	byAge           list.List                 // *storedEvent values, oldest first
+	bytes           int                       // total size of the stored events
+	shares          map[[8]byte]*nodeShare    // stored events by origin node
+	lastUncached    map[wire.Origin]uint32    // highest sequence number of the valid events that are only in the log
+	displacedEvents []Event                   // waiting events of dropped runs, which are ready for delivery
+	hasSavedSummary bool                      // restoreSummary has loaded the summary of the previous run
+	hasPendingWork  bool                      // an event may be missing or waiting, so tick must run
+	lastEventAt     time.Time                 // when the last event was added
+	activity        chan struct{}             // signals the first event after a quiet period
 }
 
 // nodeShare is the set of stored events that originated at one node.
@@ -135,7 +135,7 @@ const (
 func newStore(c *counts) *store {
 	return &store{
 		counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents),
-		keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*nodeShare),
+		keys: make(map[persist.Key][][8]byte), shares: make(map[[8]byte]*nodeShare),
 		lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1),
 	}
 }
@@ -220,7 +220,7 @@ func (s *store) addEvent(
 	}
 	if o.hasSequence(m.Sequence) {
 		// The event is a duplicate, or arrives after its gap was skipped. The journal filters duplicates.
-		if wanted && !known {
+		if wanted {
 			s.storeLocked(o, m, key, raw, event.Expires)
 		}
 		return alone, !known
@@ -232,7 +232,7 @@ func (s *store) addEvent(
 	if o.missingSince.IsZero() && o.hasGap() { // an earlier event is lost or late
 		o.missingSince = now
 	}
-	if wanted && !known {
+	if wanted {
 		s.storeLocked(o, m, key, raw, event.Expires)
 	}
 	// Threat C06: the event also waits if another origin has signed it, because that origin may never release its copy.
@@ -269,9 +269,7 @@ func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expir
 	s.touchLocked(o, now)
 	o.nextSequence = m.Sequence + 1
 	o.stopWaitingLocked(o.nextSequence)
-	if _, known := s.keys[key]; !known {
-		s.storeLocked(o, wire.OriginEvent{OriginSequence: m}, key, raw, expires)
-	}
+	s.storeLocked(o, wire.OriginEvent{OriginSequence: m}, key, raw, expires)
 }
 
 // restoreEvent records the sequence number of a logged event of an earlier run.
@@ -363,6 +361,17 @@ func (s *store) skipGapLocked(o *originEvents) {
 	s.advanceLocked(o)
 }
 
+// skipAllGaps ends the requests for the missing events of an origin. processTimeouts reports them as lost.
+func (s *store) skipAllGaps(origin wire.Origin) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.origins[origin]
+	for o != nil && o.hasGap() {
+		s.skipGapLocked(o)
+		s.hasPendingWork = true
+	}
+}
+
 // stopWaitingLocked ends the wait for events below the given number. It moves waitFrom to the first missing
 // number from there on.
 func (o *originEvents) stopWaitingLocked(to uint32) {
@@ -432,8 +441,10 @@ func (s *store) completePayload(event Event, now time.Time) (ready []Event) {
 	return ready
 }
 
+// storeLocked caches an event, at most once for each origin node. Threat C06: a member's copy must not replace the
+// copy of the true origin, because that member can show other hosts another event with the same number.
 func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key, raw []byte, expires time.Time) {
-	if o.bySequence[m.Sequence] != nil {
+	if o.bySequence[m.Sequence] != nil || slices.Contains(s.keys[key], m.Node) {
 		return
 	}
 	h := &storedEvent{
@@ -443,7 +454,7 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	o.lastActive = laterOf(o.lastActive, expires)
 	h.ageElement = s.byAge.PushBack(h)
 	o.bySequence[m.Sequence] = h
-	s.keys[key] = struct{}{}
+	s.keys[key] = append(s.keys[key], m.Node)
 	s.bytes += len(h.raw)
 	own := s.shares[m.Origin.Node]
 	if own == nil {
@@ -483,7 +494,10 @@ func (s *store) removeEventLocked(h *storedEvent) {
 	if own.byAge.Len() == 0 {
 		delete(s.shares, h.origin.Node)
 	}
-	delete(s.keys, h.key)
+	s.keys[h.key] = slices.DeleteFunc(s.keys[h.key], func(node [8]byte) bool { return node == h.origin.Node })
+	if len(s.keys[h.key]) == 0 {
+		delete(s.keys, h.key)
+	}
 	if o := s.origins[h.origin]; o != nil {
 		delete(o.bySequence, h.sequence)
 	}

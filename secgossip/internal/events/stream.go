@@ -62,7 +62,7 @@ func (b *Bus) requestSync(m syncRequest) {
 func (b *Bus) Take(from *guard.Peer, ownSummary, peerSummary wire.Summary, items [][]byte) {
 	if len(items) == 0 {
 		b.origins.skipCoveredEvents(peerSummary)
-		if b.needsCatchUp.Load() || b.store.lacksEvents(peerSummary) {
+		if b.needsCatchUp.Load() || b.needsSecondLog(from) || b.store.lacksEvents(peerSummary) {
 			b.requestSync(syncRequest{peer: from})
 		}
 		return
@@ -75,7 +75,7 @@ func (b *Bus) Take(from *guard.Peer, ownSummary, peerSummary wire.Summary, items
 	}
 	lacks := b.store.lacksEvents(peerSummary)
 	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, ownSummary.Entries)
-	if b.needsCatchUp.Load() || lacks {
+	if b.needsCatchUp.Load() || b.needsSecondLog(from) || lacks {
 		b.requestSync(syncRequest{peer: from, hadNewEvents: brought && lacks})
 	}
 }
@@ -129,6 +129,11 @@ func (b *Bus) syncLoop() {
 		var err error
 		switch {
 		case wasBehind && hasHistory: // catchUp has read the member's log
+		case b.needsSecondLog(m.peer):
+			err = b.readHistory(m.peer, b.missedSince, fullHintRange[0], fullHintRange[1])
+			if err == nil {
+				b.soleSource.Store(nil)
+			}
 		case m.gapOrigin != nil && hasHistory && now.Sub(readForGap) >= gapHistoryInterval:
 			err = b.readHistory(m.peer, b.config.Now(), m.gapOrigin.Node, m.gapOrigin.Node)
 			readForGap = time.Now()

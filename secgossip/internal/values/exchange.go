@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
@@ -38,6 +39,9 @@ const (
 
 	// maxSyncs is the maximum number of concurrent syncs that digests cause.
 	maxSyncs = 8
+
+	// maxCandidates limits the members that wait for a sync. Threat C10: one member gets only one of these slots.
+	maxCandidates = 2
 )
 
 // Config holds the identity of a node and the dependencies of its Exchange.
@@ -69,11 +73,11 @@ type Exchange struct {
 	ctx      context.Context // ends with the node
 	verifier func() *rpcauth.Verifier
 
-	isCurrent  atomic.Bool      // the first sync of this run has finished or timed out
-	changeCh   chan struct{}    // signals that the digest should be sent to members soon
-	startupCh  chan struct{}    // signals to syncAtStartup that a member or a value has changed
-	candidates chan *guard.Peer // holds a member whose digest differs
-	syncing    sync.Map         // set of the names of the members that syncCandidates is syncing with
+	isCurrent  atomic.Bool   // the first sync of this run has finished or timed out
+	changeCh   chan struct{} // signals that the digest should be sent to members soon
+	startupCh  chan struct{} // signals to syncAtStartup that a member or a value has changed
+	candidates *slots.FairQueue[pki.Name, candidate]
+	syncing    sync.Map // set of the names of the members that syncCandidates is syncing with
 	pushed     chan pushedValue
 	lag        lag
 
@@ -81,14 +85,21 @@ type Exchange struct {
 	originals     originals
 }
 
+// candidate is a member whose digest differed from the local digest.
+type candidate struct {
+	member *guard.Peer
+	digest [wire.ValuesDigestSize]byte
+}
+
 // NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
 func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
 		config: config, ctx: ctx,
-		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
-		originals: originals{wake: make(chan struct{}, 1), byID: make(map[valueID][]byte)},
-		pushed:    make(chan pushedValue, pushQueueSize),
-		verifier:  sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
+		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1),
+		candidates: slots.NewFairQueue[pki.Name, candidate](maxCandidates),
+		originals:  originals{wake: make(chan struct{}, 1), byID: make(map[valueID][]byte)},
+		pushed:     make(chan pushedValue, pushQueueSize),
+		verifier:   sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
 	config.Transport.HandlePackets(x.receivePushedValue, wire.PacketValue)
@@ -191,10 +202,7 @@ func (x *Exchange) CompareDigest(from *guard.Peer, digest [wire.ValuesDigestSize
 	}
 	x.lag.noteDifference(from.Name, time.Now())
 	if _, isSyncing := x.syncing.Load(from.Name); !isSyncing {
-		select {
-		case x.candidates <- from:
-		default:
-		}
+		x.candidates.Add(from.Name, candidate{from, digest}) // the next digest replaces a dropped digest
 	}
 }
 
@@ -203,18 +211,24 @@ func (x *Exchange) CompareDigest(from *guard.Peer, digest [wire.ValuesDigestSize
 func (x *Exchange) syncCandidates(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	slots := make(chan struct{}, maxSyncs)
+	active := make(chan struct{}, maxSyncs)
 	for {
-		slots <- struct{}{} // each sync ends with ctx
+		active <- struct{}{} // each sync ends with ctx
 		select {
 		case <-ctx.Done():
 			return
-		case member := <-x.candidates:
+		case queued := <-x.candidates.Items():
+			next := x.candidates.Release(queued)
+			before := x.config.Store.Digest()
+			if next.digest == before { // an earlier sync has brought these values
+				x.lag.noteAgreement(next.member.Name)
+				<-active
+				continue
+			}
 			pause, endPause := context.WithCancel(ctx)
 			running.Go(func() {
-				defer func() { <-slots }()
-				before := x.config.Store.Digest()
-				x.syncCandidate(ctx, member)
+				defer func() { <-active }()
+				x.syncCandidate(ctx, next.member)
 				if x.config.Store.Digest() != before {
 					endPause()
 				}
