@@ -105,11 +105,12 @@ secretmemory: ## A build that has the runtime erase secrets works, and they are 
 
 # Not optimised, which saves time: nobody runs these.
 .PHONY: platforms
-platforms: ## The program compiles on every platform
+platforms: ## The program compiles on every platform, and its parsers work with 32 bits
 	@set -e; for platform in $(PLATFORMS); do \
 		echo "go build for $$platform"; \
 		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(GO) build -gcflags 'all=-N -l -dwarf=false' -o /dev/null ./cmd/...; \
 	done
+	$(if $(filter amd64,$(OWN)),GOARCH=386 $(TEST) ./secgossip/internal/wire,@echo "skipped: the 32-bit tests need amd64")
 
 .PHONY: wine
 wine: ## The Windows client works under Wine, with real agents

@@ -40,7 +40,7 @@ type outgoingReply struct {
 	isStreaming bool          // a stream is sending the reply
 	sendCount   int           // number of sends so far
 
-	offeredDigest [sha256.Size]byte // digest of raw if the origin was asked to fetch the reply; otherwise zero
+	offeredDigest *[sha256.Size]byte // digest of raw if the origin was asked to fetch the reply; otherwise nil
 }
 
 // acknowledgeAndDeliver acknowledges a query if requested, and passes it to the observer unless it is a ping.
@@ -228,7 +228,7 @@ func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 	}
 	digest := sha256.Sum256(out.raw)
 	x.mu.Lock()
-	out.offeredDigest = digest
+	out.offeredDigest = &digest
 	x.mu.Unlock()
 	// The offer is repeated.
 	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil))
@@ -240,7 +240,7 @@ func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 	defer x.mu.Unlock()
 	for _, h := range x.acceptedQueries {
 		for _, out := range h.unconfirmedReplies {
-			if out.offeredDigest == digest {
+			if out.offeredDigest != nil && *out.offeredDigest == digest {
 				return out.raw
 			}
 		}

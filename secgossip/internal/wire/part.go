@@ -73,7 +73,7 @@ func ParseOffer(payload []byte) (o Offer, err error) {
 		return Offer{}, fmt.Errorf("offer: %d bytes, want %d", len(payload), OfferSize)
 	}
 	o = Offer{[32]byte(payload), int(binary.BigEndian.Uint32(payload[32:]))}
-	if o.Size == 0 || o.Size > MaxReplyRaw {
+	if o.Size <= 0 || o.Size > MaxReplyRaw { // negative if int has 32 bits
 		return Offer{}, fmt.Errorf("offer: a reply of %d bytes", o.Size)
 	}
 	return o, nil
