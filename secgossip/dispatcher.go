@@ -27,6 +27,9 @@ func (d dispatcher) NoteRecord(before, after *guard.Peer) {
 		}
 		return
 	}
+	if before != nil && before.Key() != after.Key() {
+		d.forgetReplacedKey(before)
+	}
 	d.firstSeen.AddNode(after.Credential, after.Record)
 	d.clocks.WitnessMember(after.Record.Sequence)
 	d.health.NoteRecord(before, after)
@@ -38,6 +41,14 @@ func (d dispatcher) NoteRecord(before, after *guard.Peer) {
 		d.members.UpdateRecord(after)
 	}
 	d.members.ReportMove(before, after)
+}
+
+// forgetReplacedKey drops the state that parts store by name, so that the next key with that name inherits nothing.
+func (d dispatcher) forgetReplacedKey(former *guard.Peer) {
+	d.transport.PeerReplaced(former)
+	d.failureReports.ForgetConduct(former.Name)
+	d.health.ForgetCopies(former.Name)
+	d.problems.ForgetReport(former.Name)
 }
 
 func (d dispatcher) NoteReplacement(by *guard.Peer)     { d.health.NoteReplacement(by) }

@@ -69,6 +69,13 @@ func (m *Monitor) NoteConcurrentRun(known, other *guard.Peer) {
 	}
 }
 
+// ForgetCopies drops the evidence that a node has a copy.
+func (m *Monitor) ForgetCopies(name pki.Name) {
+	m.copies.mu.Lock()
+	defer m.copies.mu.Unlock()
+	delete(m.copies.byNode, name)
+}
+
 func hasSameAddress(a, b *guard.Peer) bool { return a.Record.Endpoints[0] == b.Record.Endpoints[0] }
 
 func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/slots"
@@ -24,15 +25,17 @@ type Checker struct {
 	members       *List
 	filter        *guard.Filter
 	probeInterval time.Duration // memberlist's probe interval
+	versions      []uint8       // memberlist's protocol versions
 	suspects      suspects
 	refutation    refutation
 	wake          chan struct{} // wakes Run when there is a new suspicion
 }
 
-// NewChecker returns the Checker for a member list.
-func NewChecker(members *List, filter *guard.Filter, probeInterval time.Duration) *Checker {
+// NewChecker returns the Checker for a member list and its failure detector.
+func NewChecker(members *List, filter *guard.Filter, detector *Detector) *Checker {
 	return &Checker{
-		config: &members.config, members: members, filter: filter, probeInterval: probeInterval,
+		config: &members.config, members: members, filter: filter,
+		probeInterval: detector.settings.ProbeInterval, versions: detector.settings.BuildVsnArray(),
 		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)},
 		wake:       make(chan struct{}, 1),
 	}
@@ -72,9 +75,19 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 	}
 	if len(messages) > 0 && c.members.transport.Deliver(from, messages) {
 		c.answerSuspicions(from, messages)
-		c.updateSuspicions(messages, false)
+		c.updateSuspicions(slices.DeleteFunc(messages, c.isRefusedAlive), false)
 	}
 	return nil
+}
+
+// isRefusedAlive reports whether Detector.NotifyAlive refuses the address or the versions of an alive message. Threat
+// C02: memberlist then keeps its suspicion, so the reminders must continue.
+func (c *Checker) isRefusedAlive(m guard.Message) bool {
+	if m.Kind != guard.Alive {
+		return false
+	}
+	p := c.config.Roster.Get(pki.Name(m.Node))
+	return p == nil || !m.HasAddrAndVersions(p.VirtualAddr, c.versions)
 }
 
 // NewStateReader returns a reader for the part of a member's stream that memberlist may read.
@@ -111,3 +124,9 @@ func (c *Checker) Claims() wire.Claims { return c.filter.Claims() }
 
 // Forget removes the failure history of a node that the roster has forgotten.
 func (c *Checker) Forget(name pki.Name) { c.filter.Forget(name) }
+
+// ForgetConduct ends the quarantine of a name, and resets the count of its false suspicions.
+func (c *Checker) ForgetConduct(name pki.Name) {
+	c.filter.ForgetFalseSuspicions(name)
+	c.members.quarantine.releaseMember(name)
+}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/memberlist"
 
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
@@ -108,7 +109,7 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 		LocalName: name, SigningKey: signing, Cluster: self.Cluster,
 		Roster: roster, Version: version, Members: silentObserver{},
 	})
-	n.Checker = NewChecker(list, filter, time.Second)
+	n.Checker = NewChecker(list, filter, NewDetector(memberlist.DefaultLANConfig()))
 	go n.Run(t.Context())
 	c.nodes[name] = n
 	return record

@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // suspects holds the open suspicions, including members that were reported alive without proof. This node
@@ -62,7 +63,11 @@ func (c *Checker) updateSuspicions(messages []guard.Message, own bool) {
 		if !isLocal && c.members.transport.IsStarved(time.Now()) {
 			continue
 		}
-		c.notifySomeMembers(m)
+		// Threat C10: the filter accepts a refuted suspicion again if its subject signs no claims. That suspicion and
+		// its refutation would renew each other forever.
+		if own || m.Kind != guard.Suspect || c.canSignClaims(name) {
+			c.notifySomeMembers(m)
+		}
 		if m.Kind == guard.Suspect {
 			c.sendReminder(name)
 			pace.WakeLoop(c.wake)
@@ -74,6 +79,11 @@ func (c *Checker) updateSuspicions(messages []guard.Message, own bool) {
 		messages = slices.DeleteFunc(messages, func(m guard.Message) bool { return m.Kind == guard.Suspect })
 	}
 	c.members.states.recordClaims(messages)
+}
+
+func (c *Checker) canSignClaims(name pki.Name) bool {
+	p := c.config.Roster.Get(name)
+	return p != nil && p.Record.Version().HasFeature(wire.SignedClaims)
 }
 
 // updateSuspicion stores or removes a suspicion. It reports whether m is a new suspicion, or refutes a stored

@@ -98,10 +98,31 @@ func (c *Clock) View() ClockView {
 // Cluster returns the cluster time. This is the time of this host's clock or, if that clock is wrong, the
 // median of all clocks. The statements of keepers are checked against this time.
 func (c *Clock) Cluster() time.Time {
-	if view := c.View(); view.IsOff() {
-		return c.members.config.Now().Add(view.Offset)
+	now := c.members.config.Now()
+	if view := c.View(); view.IsOff() && c.isPlausible(now.Add(view.Offset)) {
+		return now.Add(view.Offset)
 	}
-	return c.members.config.Now()
+	return now
+}
+
+// isPlausible reports whether the credential of this node is valid at a time. At other times, honest members would
+// refuse this node.
+func (c *Clock) isPlausible(at time.Time) bool {
+	own := c.members.config.Roster.Get(c.members.config.Name)
+	return own != nil && pki.CheckTime(own.Credential.NotBefore, own.Credential.NotAfter, at) == nil
+}
+
+// RevocationClock is a Clock that members cannot set back. So they cannot make a revocation seem to be from the future.
+type RevocationClock struct{ *Clock }
+
+// Cluster returns the later of the cluster time and the time of this host. It ignores an implausible time of this
+// host, because all evictions would seem to have expired.
+func (c RevocationClock) Cluster() time.Time {
+	cluster := c.Clock.Cluster()
+	if now := c.members.config.Now(); now.After(cluster) && c.isPlausible(now) {
+		return now
+	}
+	return cluster
 }
 
 // Check returns ErrWrongClock, with the offset, if the majority of clocks disagrees with this host's clock.

@@ -55,6 +55,9 @@ func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 	if !bytes.Equal([]byte{m.PMin, m.PMax, m.PCur, m.DMin, m.DMax, m.DCur}, d.settings.BuildVsnArray()) {
 		return fmt.Errorf("%w: versions", errAliveRejected)
 	}
+	if len(m.Meta) > memberlist.MetaMaxSize { // members would refuse each push/pull of this node
+		return fmt.Errorf("%w: %d bytes of metadata", errAliveRejected, len(m.Meta))
+	}
 	if _, _, err := decodeMetadata(m.Meta); err != nil {
 		return fmt.Errorf("%w: %w", errAliveRejected, err)
 	}

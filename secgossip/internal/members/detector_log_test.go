@@ -36,7 +36,7 @@ func (roster) GetByAddr(at netip.Addr) *guard.Peer {
 // newTestLogWriter returns a logWriter and the buffer that receives its warnings.
 func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 	out := new(bytes.Buffer)
-	d := NewDetector(nil)
+	d := new(Detector)
 	d.ctx, d.isShutOut = t.Context(), func() bool { return shutOut }
 	d.config = &Config{Self: newTestSelf("a"), Roster: roster{}}
 	d.config.Logger = slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))

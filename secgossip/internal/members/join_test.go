@@ -26,7 +26,7 @@ func (k endpointRoster) ValidPeers() (all []*guard.Peer) {
 
 func TestUnknownEndpointsAreTriedFirst(t *testing.T) {
 	own, member, other := netip.MustParseAddrPort("203.0.113.1:7946"), netip.MustParseAddrPort("203.0.113.2:7946"), netip.MustParseAddrPort("203.0.113.3:7946")
-	d := NewDetector(nil)
+	d := new(Detector)
 	d.config = &Config{Self: newTestSelf("a"), Roster: endpointRoster{endpoints: map[pki.Name]netip.AddrPort{"a": own, "b": member}}}
 	if got, want := d.sortUnknownFirst([]netip.AddrPort{own, member, other}), []netip.AddrPort{other, member, own}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -44,7 +44,7 @@ func kindOf(number uint8) Kind {
 func Merge(self string, own, others []problem.Problem) []problem.Problem {
 	all := slices.Clone(own)
 	for _, p := range others {
-		same := func(q problem.Problem) bool { return q.What == p.What && q.Next == p.Next }
+		same := func(q problem.Problem) bool { return q.What == p.What && q.Next == p.Next && q.Severity == p.Severity }
 		i := slices.IndexFunc(all, same)
 		if i < 0 {
 			all = append(all, p)

@@ -32,7 +32,7 @@ type knownReleases struct {
 
 // knownRelease is the result of the requests to one run of a member.
 type knownRelease struct {
-	boot        [wire.BootSize]byte
+	run         wire.Origin
 	askedAt     time.Time
 	hasAnswered bool
 	text        string
@@ -42,7 +42,7 @@ type knownRelease struct {
 func (s *Service) Release(member *guard.Peer) string {
 	s.releases.mu.Lock()
 	defer s.releases.mu.Unlock()
-	if known := s.releases.byName[member.Name]; known != nil && known.boot == member.Record.Boot {
+	if known := s.releases.byName[member.Name]; known != nil && known.run == member.Origin() {
 		return known.text
 	}
 	return ""
@@ -81,8 +81,8 @@ func (k *knownReleases) takeDueMembers(all []*guard.Peer, isLive func(pki.Name) 
 			continue
 		}
 		known := k.byName[member.Name]
-		if known == nil || known.boot != member.Record.Boot {
-			known = &knownRelease{boot: member.Record.Boot}
+		if known == nil || known.run != member.Origin() {
+			known = &knownRelease{run: member.Origin()}
 		}
 		kept[member.Name] = known
 		if !known.hasAnswered && time.Since(known.askedAt) >= releaseRetryInterval && isLive(member.Name) {

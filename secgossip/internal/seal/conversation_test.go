@@ -89,9 +89,12 @@ func (c *conversation) reference() reference {
 	return reference{c.sharedSecret, c.secret, c.cluster, c.epoch, c.alice, c.bob}
 }
 
+// skipNothing uses each counter, as older agents do.
+func skipNothing(counter uint64) uint64 { return counter }
+
 func (c *conversation) seal(payload string) []byte {
 	c.t.Helper()
-	datagram, err := c.sender.Seal(nil, wire.PacketGossip, []byte(payload))
+	datagram, err := c.sender.sealDatagram(nil, wire.PacketGossip, []byte(payload), skipNothing)
 	if err != nil {
 		c.t.Fatal(err)
 	}

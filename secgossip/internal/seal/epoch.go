@@ -58,7 +58,10 @@ func (e *inboxEpoch[P]) openDatagram(scratch *scratch, header wire.Header, datag
 		if drop == Accepted {
 			dst = append(dst, payload...)
 			payload = dst[len(dst)-len(payload):]
-			return Packet[P]{Peer: peer.handle, Epoch: e.number, Type: header.Type, Payload: payload}, Accepted
+			return Packet[P]{
+				Peer: peer.handle, Epoch: e.number, Type: header.Type, Payload: payload,
+				MayBeForwarded: isForwardedCounter(header.Counter),
+			}, Accepted
 		}
 	}
 	return Packet[P]{}, drop

@@ -45,6 +45,9 @@ type Packet[P any] struct {
 	Epoch   uint64
 	Type    wire.PacketType
 	Payload []byte
+
+	// MayBeForwarded is true for each datagram of SealForwarded, and for one in 16 datagrams of older agents.
+	MayBeForwarded bool
 }
 
 // NewInbox returns an empty inbox for one run of a node.

@@ -52,6 +52,32 @@ func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64
 // of dst is too small. payload must not overlap that spare capacity. After an error, such as ErrTooLarge or
 // ErrExhausted, it returns dst unchanged.
 func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byte, error) {
+	return s.sealDatagram(dst, packet, payload, skipToDirect)
+}
+
+// SealForwarded is like Seal, for a datagram that another member forwards. The receiver sets Packet.MayBeForwarded.
+func (s *Sender) SealForwarded(dst []byte, packet wire.PacketType, payload []byte) ([]byte, error) {
+	return s.sealDatagram(dst, packet, payload, skipToForwarded)
+}
+
+// forwardedBits are all set in the counter of a forwarded datagram, and in no other counter. Protocol 5.13.
+const forwardedBits = 0b1111
+
+func isForwardedCounter(counter uint64) bool { return counter&forwardedBits == forwardedBits }
+
+func skipToForwarded(counter uint64) uint64 { return counter | forwardedBits }
+
+func skipToDirect(counter uint64) uint64 {
+	if isForwardedCounter(counter) {
+		return counter + 1
+	}
+	return counter
+}
+
+// sealDatagram implements Seal. skip must not lower the counter, because a nonce would repeat.
+func (s *Sender) sealDatagram(
+	dst []byte, packet wire.PacketType, payload []byte, skip func(counter uint64) uint64,
+) ([]byte, error) {
 	if !packet.IsKnown() {
 		return dst, fmt.Errorf("unknown packet type %d", packet)
 	}
@@ -69,6 +95,7 @@ func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byt
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.counter = skip(s.counter)
 	if s.counter >= wire.StopAfter {
 		return dst, ErrExhausted
 	}
@@ -84,7 +111,7 @@ func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byt
 	return s.aead.Seal(out[:len(dst)+wire.HeaderSize], s.nonce[:], plaintext, header), nil
 }
 
-// SealedCount returns the number of datagrams sealed so far.
+// SealedCount returns the number of datagrams sealed so far, including skipped counters.
 func (s *Sender) SealedCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -165,3 +165,24 @@ func TestKeysAreNotPrinted(t *testing.T) {
 		}
 	}
 }
+
+func TestReceiverRecognizesForwardedDatagrams(t *testing.T) {
+	c := newConversation(t)
+	c.sender.counter = wire.RekeyAfter - 40 // the key changes on the way
+	for i := range 200 {
+		sealNext, isForwarded := c.sender.Seal, i%50 > 46
+		if isForwarded {
+			sealNext = c.sender.SealForwarded
+		}
+		datagram, err := sealNext(nil, wire.PacketGossip, nil)
+		opened, drop := c.inbox.Open(datagram, nil)
+		if err != nil || drop != Accepted || opened.MayBeForwarded != isForwarded {
+			t.Fatalf("datagram %d: got %+v, %v, %v, want it accepted with forwarded: %t",
+				i, opened, drop, err, isForwarded)
+		}
+	}
+	c.sender.counter = wire.StopAfter - 1
+	if _, err := c.sender.Seal(nil, wire.PacketGossip, nil); !errors.Is(err, ErrExhausted) {
+		t.Errorf("after skipping the last counter: got %v, want %v", err, ErrExhausted)
+	}
+}

@@ -398,7 +398,7 @@ func (v vector) check(t *testing.T, path string) {
 			continue
 		}
 		sender.counter = s.Counter
-		again, err := sender.Seal(nil, wire.PacketType(s.Type), s.Payload)
+		again, err := sender.sealDatagram(nil, wire.PacketType(s.Type), s.Payload, skipNothing)
 		if sender.chain.keyCount > generationOf(s.Counter)+1 {
 			continue // a Sender cannot return to an earlier key generation
 		}

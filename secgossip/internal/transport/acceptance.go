@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -31,6 +32,14 @@ type Acceptance struct {
 	ClockOffset time.Duration
 	// Impostor is the latest stream that another host has opened in the name of this node.
 	Impostor Impostor
+
+	refuser *x509.Certificate // certificate of RefusedBy
+}
+
+func (a *Acceptance) resetRefusals() {
+	a.RefusedSince = time.Time{}
+	a.Refusals = 0
+	a.IsDismissed = false
 }
 
 // acceptanceTracker collects all fields of Acceptance except LastDatagram, which comes from
@@ -50,15 +59,26 @@ func (t *acceptanceTracker) update(change func(*Acceptance)) {
 // recordAccepted records that a member has accepted this node, and resets the refusals.
 func (t *acceptanceTracker) recordAccepted() {
 	t.update(func(a *Acceptance) {
-		a.LastAccepted, a.RefusedSince, a.Refusals, a.IsDismissed = time.Now(), time.Time{}, 0, false
+		a.LastAccepted = time.Now()
+		a.resetRefusals()
+	})
+}
+
+// dropRefusalsIf resets the refusals if the member that refused last is revoked. Other members repeat their refusals.
+func (t *acceptanceTracker) dropRefusalsIf(isRevoked func(*x509.Certificate) bool) {
+	t.update(func(a *Acceptance) {
+		if a.Refusals > 0 && isRevoked(a.refuser) {
+			a.resetRefusals()
+		}
 	})
 }
 
 // recordRefused records that a member has refused this node. dismissed is true if the member stated that this
 // node is no longer a member.
-func (t *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
+func (t *acceptanceTracker) recordRefused(by pki.Name, leaf *x509.Certificate, dismissed bool) {
 	t.update(func(a *Acceptance) {
 		a.LastRefused, a.RefusedBy = time.Now(), by
+		a.refuser = leaf
 		a.IsDismissed = a.IsDismissed || dismissed
 		a.Refusals++
 		if a.Refusals == 1 {

@@ -67,7 +67,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 
 // stateMessage returns the encoded epoch state of this node.
 func (t *Transport) stateMessage() []byte {
-	state := t.parts.Ledger.State()
+	state := t.parts.Ledger.ReportedState()
 	state.SealedCount = t.sessions.sealedCount(state.PrimaryEpoch)
 	return state.Append(nil)
 }

@@ -299,7 +299,7 @@ var errTooManyFallbacks = errors.New("too many TCP fallback connections")
 // serveFallback reads a fallback connection that a peer has opened. This node also writes to the connection,
 // so that it reaches peers that cannot be dialled.
 func (t *Transport) serveFallback(conn *tls.Conn, member *guard.Peer) error {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	if p == nil {
 		return errNoKeys
 	}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
@@ -39,5 +41,5 @@ func newChecker(t *transport.Transport, config transport.Config, filter *guard.F
 	for _, name := range quarantinedNames {
 		list.QuarantineMember(&guard.Peer{Name: name}, errors.New("quarantined by the test"))
 	}
-	return members.NewChecker(list, filter, 0)
+	return members.NewChecker(list, filter, members.NewDetector(memberlist.DefaultLANConfig()))
 }

@@ -51,7 +51,7 @@ func (s *session) isPortOpen() bool {
 
 // HasAccepted reports whether a connection to this run of the member has succeeded. An outage does not change that.
 func (t *Transport) HasAccepted(member *guard.Peer) bool {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	return p != nil && p.isPortOpen()
 }
 
@@ -62,7 +62,7 @@ func (t *Transport) AcceptsConnections(member *guard.Peer) bool {
 
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.
 func (t *Transport) startPortCheck(peer *guard.Peer) {
-	p := t.sessions.get(peer.Name)
+	p := t.sessions.getByKey(peer)
 	if p == nil || peer.Record.IsLeaving ||
 		!peer.Record.Version().HasFeature(wire.PortCheck) || p.port.isChecked.Swap(true) {
 		return
@@ -98,14 +98,14 @@ func (t *Transport) checkPort(p *session, endpoint netip.AddrPort) {
 
 // HasCrashed reports whether the host of a member has refused connections, and the member has been silent since then.
 func (t *Transport) HasCrashed(member *guard.Peer) bool {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	return p != nil && p.port.refusedAt.Load() != 0 && p.isPortOpen()
 }
 
 // RefusesConnections reports whether every endpoint of a member refuses connections, although the member
 // accepted them before. It makes no TLS handshake, because a suspected member may be short of CPU time.
 func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) bool {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	if p == nil || !p.isPortOpen() {
 		return false
 	}

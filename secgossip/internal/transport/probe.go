@@ -97,7 +97,7 @@ var errNoReport = errors.New("it did not answer")
 // the member does not answer, Probe waits until ctx ends, so ctx needs a deadline.
 func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*guard.Peer) (ProbeResult, error) {
 	self := t.config.Roster.Get(t.config.Name)
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	if p == nil || self == nil {
 		return ProbeResult{}, errNoKeys
 	}
@@ -186,7 +186,7 @@ func (t *Transport) answerProbe(from *guard.Peer, payload []byte) error {
 
 // testEndpoints sends echoes to each endpoint of a member, dials each endpoint, and sends the report.
 func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
-	p := t.sessions.get(from.Name)
+	p := t.sessions.getByKey(from)
 	if p == nil || p.isCutOff.Load() {
 		return
 	}

@@ -41,10 +41,14 @@ func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 		return
 	}
 	t.recordReceived(opened.Peer, opened.Type)
-	opened.Peer.recordArrival(ends)
-	opened.Peer.recordDatagram(ends.source, opened.Epoch)
 	t.lastDatagram.Store(int64(time.Since(t.startTime)))
-	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.source.Addr()))
+	if opened.MayBeForwarded { // threat C01: a forwarder can send it from any address
+		opened.Peer.recordEpoch(opened.Epoch)
+	} else {
+		opened.Peer.recordArrival(ends)
+		opened.Peer.recordDatagram(ends.source, opened.Epoch)
+		t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.source.Addr()))
+	}
 	if err := t.dispatchPacket(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
 	}

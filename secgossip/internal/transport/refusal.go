@@ -126,8 +126,8 @@ var errRejected = errors.New(
 func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, standing, err error) error {
 	var refusal wire.Refusal
 	refused := errors.As(err, &refusal)
-	issuedAt := conn.ConnectionState().PeerCertificates[0].NotBefore
-	if standing == nil && t.config.Roster.IsReplaced(member, issuedAt) {
+	leaf := conn.ConnectionState().PeerCertificates[0]
+	if standing == nil && t.config.Roster.IsReplaced(member, leaf.NotBefore) {
 		standing = fmt.Errorf("peer %q: %w", member.Name, errReplaced)
 	}
 	switch {
@@ -137,10 +137,10 @@ func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, standin
 		}
 		return standing
 	case refused && refusal.Code == wire.RefusedRevoked:
-		t.acceptance.recordRefused(member.Name, true)
+		t.acceptance.recordRefused(member.Name, leaf, true)
 		return errors.Join(err, t.readMembership(conn))
 	case refused && refusal.Code == wire.RefusedUnlisted:
-		t.acceptance.recordRefused(member.Name, true)
+		t.acceptance.recordRefused(member.Name, leaf, true)
 		if known := t.readMembership(conn); known != nil {
 			return errors.Join(err, known)
 		}
@@ -150,7 +150,7 @@ func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, standin
 	case isClosedByPeer(err) && t.sendsRefusalProofs(member.Name):
 		return fmt.Errorf("it closed the connection: it may be starting again, or too busy: %w", err)
 	case isClosedByPeer(err), isAlert(err):
-		t.acceptance.recordRefused(member.Name, false)
+		t.acceptance.recordRefused(member.Name, leaf, false)
 		return fmt.Errorf("%w: %w", errRejected, err)
 	}
 	return err

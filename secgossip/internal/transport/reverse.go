@@ -42,7 +42,7 @@ func (t *Transport) dialStream(ctx context.Context, member *guard.Peer, purpose 
 // openStream dials a member. While no TCP connection succeeds, it also asks the member to dial this node. It returns
 // the first stream that opens, or the error of its own dial.
 func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose wire.Purpose) openedStream {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	if p == nil || !purpose.IsReversible() || !member.Record.Version().HasFeature(wire.ReversedStreams) {
 		return t.dialStream(ctx, member, purpose)
 	}
@@ -91,7 +91,7 @@ func (t *Transport) openStream(ctx context.Context, member *guard.Peer, purpose 
 // passReversedStream passes a stream that a member has dialled on request to a waiting call of openStream, and waits
 // until the stream is released.
 func (t *Transport) passReversedStream(conn *tls.Conn, member *guard.Peer) error {
-	p := t.sessions.get(member.Name)
+	p := t.sessions.getByKey(member)
 	if p == nil {
 		return errNoKeys
 	}
@@ -112,7 +112,7 @@ func (t *Transport) handleReverse(from *guard.Peer, payload []byte) error {
 	if len(payload) > 0 {
 		return guard.ErrMalformed
 	}
-	p := t.sessions.get(from.Name)
+	p := t.sessions.getByKey(from)
 	if p == nil || p.isReversing.Swap(true) {
 		return nil // the member repeats its request
 	}

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math"
 
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
@@ -16,17 +15,11 @@ import (
 // An honest node has a new boot nonce in each run. But an old nonce can return if two copies of one host sign
 // records in turn, or if a member is malicious.
 type runSet struct {
-	counts   map[pki.Name]int
-	lastUses map[seal.Party]lastUse
+	counts   map[[32]byte]int      // by key, so that a successor inherits no count
+	lastUses map[seal.Party]uint64 // highest epoch in which each run had keys
 }
 
-// lastUse holds the node of a run and the highest epoch in which the run had keys.
-type lastUse struct {
-	node  pki.Name
-	epoch uint64
-}
-
-// epochOfActiveRun is the lastUse.epoch of a run whose keys are in use. It is higher than every epoch.
+// epochOfActiveRun is the last use of a run whose keys are in use. It is higher than every epoch.
 const epochOfActiveRun = math.MaxUint64
 
 // maxRuns is the maximum number of recorded runs of one node (64 KiB). A node that crashes every four seconds
@@ -40,37 +33,37 @@ var (
 )
 
 func newRunSet() runSet {
-	return runSet{counts: make(map[pki.Name]int), lastUses: make(map[seal.Party]lastUse)}
+	return runSet{counts: make(map[[32]byte]int), lastUses: make(map[seal.Party]uint64)}
 }
 
 // addRun records a new run of a node. If it returns an error, the caller must not derive keys for party.
-func (s *runSet) addRun(node pki.Name, party seal.Party) error {
+func (s *runSet) addRun(party seal.Party) error {
 	if _, ok := s.lastUses[party]; ok {
 		return errBootReused
 	}
-	if s.counts[node] >= maxRuns {
+	if s.counts[party.Key] >= maxRuns {
 		return errTooManyRuns
 	}
-	s.counts[node]++
-	s.lastUses[party] = lastUse{node: node, epoch: epochOfActiveRun}
+	s.counts[party.Key]++
+	s.lastUses[party] = epochOfActiveRun
 	return nil
 }
 
 // endRun records that the keys for party were dropped. epoch is the highest epoch of those keys.
 func (s *runSet) endRun(party seal.Party, epoch uint64) {
-	s.lastUses[party] = lastUse{node: s.lastUses[party].node, epoch: epoch}
+	s.lastUses[party] = epoch
 }
 
 // removeRunsBefore removes the runs that had keys only in epochs before oldest. That is safe, because the
 // inbox never accepts a removed epoch again.
 func (s *runSet) removeRunsBefore(oldest uint64) {
-	maps.DeleteFunc(s.lastUses, func(_ seal.Party, use lastUse) bool {
-		if use.epoch >= oldest {
+	maps.DeleteFunc(s.lastUses, func(party seal.Party, epoch uint64) bool {
+		if epoch >= oldest {
 			return false
 		}
-		s.counts[use.node]--
-		if s.counts[use.node] == 0 {
-			delete(s.counts, use.node)
+		s.counts[party.Key]--
+		if s.counts[party.Key] == 0 {
+			delete(s.counts, party.Key)
 		}
 		return true
 	})

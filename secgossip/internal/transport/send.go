@@ -50,7 +50,7 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 // packet to a dead member starts no path checks. Evidence that does not fit into the packet is omitted. The packet
 // may be lost.
 func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
-	p := t.sessions.get(to.Name)
+	p := t.sessions.getByKey(to)
 	payload, _, err := packGossip(packet, evidence)
 	switch {
 	case err != nil || p == nil || p.isCutOff.Load():
@@ -121,7 +121,7 @@ func (t *Transport) Send(peer *guard.Peer, kind wire.PacketType, payload []byte)
 }
 
 func (t *Transport) sendPayload(peer *guard.Peer, kind wire.PacketType, payload []byte) error {
-	p := t.sessions.get(peer.Name)
+	p := t.sessions.getByKey(peer)
 	if p == nil {
 		return errNoKeys
 	}

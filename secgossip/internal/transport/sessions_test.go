@@ -290,28 +290,28 @@ func TestRunsAreLimitedAndRemovedWithTheirEpochs(t *testing.T) {
 	s := newRunSet()
 	party := func(i int) seal.Party { return seal.Party{Boot: [wire.BootSize]byte{byte(i), byte(i >> 8)}} }
 	for i := range maxRuns {
-		if err := s.addRun("x", party(i)); err != nil {
+		if err := s.addRun(party(i)); err != nil {
 			t.Fatalf("start %d: %v", i, err)
 		}
 		if i > 0 {
 			s.endRun(party(i-1), uint64(1+i%2))
 		}
 	}
-	if err := s.addRun("x", party(maxRuns)); err != errTooManyRuns {
+	if err := s.addRun(party(maxRuns)); err != errTooManyRuns {
 		t.Errorf("one more: got %v, want %v", err, errTooManyRuns)
 	}
-	if err := s.addRun("y", seal.Party{Key: [32]byte{1}}); err != nil {
+	if err := s.addRun(seal.Party{Key: [32]byte{1}}); err != nil {
 		t.Errorf("another node: %v", err)
 	}
 	s.removeRunsBefore(1)
-	if err := s.addRun("x", party(0)); err != errBootReused {
+	if err := s.addRun(party(0)); err != errBootReused {
 		t.Errorf("while an epoch of its time is held: got %v, want %v", err, errBootReused)
 	}
 	s.removeRunsBefore(3)
-	if err := s.addRun("x", party(0)); err != nil {
+	if err := s.addRun(party(0)); err != nil {
 		t.Errorf("after its epochs: %v", err)
 	}
-	if err := s.addRun("x", party(maxRuns-1)); err != errBootReused {
+	if err := s.addRun(party(maxRuns - 1)); err != errBootReused {
 		t.Errorf("the start in use: got %v, want %v", err, errBootReused)
 	}
 	s.endRun(party(0), 1)
