@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -140,7 +141,7 @@ func readAudit(e *cli.Env, each func(audit.Record, audit.Hash) error) (node stri
 func brokenAuditError(chainErr *audit.ChainError) error {
 	return problem.New(fmt.Errorf("the audit log is not as it was written: %w", chainErr),
 		"inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a "+
-			"disk failure, or a change by root")
+			"reinstall under the same name, a disk failure, or a change by root")
 }
 
 // auditView is the JSON output of `audit verify`.
@@ -155,7 +156,7 @@ type auditView struct {
 func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "verify",
-		Short:   "Check that no record was changed, moved or removed",
+		Short:   "Check this host's audit log for changed or missing records",
 		Example: "  secgossip audit verify",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			view := auditView{Witnesses: []string{}}
@@ -184,13 +185,8 @@ func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 				return brokenAuditError(chainErr)
 			}
 			if err := e.PrintResult(view, func(w io.Writer) {
-				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)
-				if len(view.Witnesses) > 0 {
-					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n",
-						term.SafeText(strings.Join(view.Witnesses, ", ")))
-				} else if asking == nil && len(missing) == 0 {
-					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
-				}
+				fmt.Fprintf(w, "Verified the hash chain of records %d to %d.\n", view.FirstNumber, head.Number)
+				printComparison(w, hashes, witnessed)
 			}); err != nil {
 				return err
 			}
@@ -202,6 +198,31 @@ func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 				problem.Here("secgossip audit verify"), problem.Here("secgossip members"))
 		},
 	}
+}
+
+// printComparison prints the part of the log that each witness has confirmed. hashes holds the stored records, which
+// must match the witnessed heads.
+func printComparison(w io.Writer, hashes map[uint64]audit.Hash, witnessed map[string][]audit.Head) {
+	hasCompared := false
+	for _, name := range slices.Sorted(maps.Keys(witnessed)) {
+		var latest uint64
+		for _, head := range witnessed[name] {
+			if _, isStored := hashes[head.Number]; isStored {
+				latest = max(latest, head.Number)
+			}
+		}
+		if latest > 0 {
+			hasCompared = true
+			fmt.Fprintf(w, "Matched the latest checkpoints stored on %s, up to record %d.\n",
+				term.SafeText(name), latest)
+		}
+	}
+	if hasCompared {
+		fmt.Fprintln(w, "Root on this host could rewrite the log, and replace those checkpoints in about two hours.")
+	} else {
+		fmt.Fprintln(w, "Received no checkpoint from another host, so a rewrite by root would go unnoticed.")
+	}
+	fmt.Fprintln(w, "For lasting proof, export the log to another machine regularly: secgossip audit show --json")
 }
 
 // askWitnesses returns the heads (record numbers with their hashes) of a node's audit log that other members have
