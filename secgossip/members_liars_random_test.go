@@ -233,8 +233,8 @@ func (c *cluster) runWithLiars(count int) {
 		}
 	})
 	all := c.startHosts(50)
-	liars, others := all[:count], all[count:]
-	mortal, others := others[0], others[1:]
+	others, liars := all[:len(all)-count], all[len(all)-count:]
+	mortal, others := others[len(others)-1], others[:len(others)-1]
 	usual := c.meanDetectionTime(mortal, others, func() {})
 	begin, random, sent := time.Now(), rand.New(rand.NewPCG(1, 1)), 0
 	lieBy := func(lies map[string]lie) {
@@ -288,6 +288,7 @@ func (c *cluster) runWithLiars(count int) {
 		t.Errorf("a dead member is found after %v, want at most 1.5 times %v", found, usual)
 	}
 	t.Logf("%d liars sent %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
+	c.wantEvictionEndsInfluence(all[0], liars...)
 }
 
 // meanDetectionTime disconnects a member several times, and returns the mean time until all others mark it as
