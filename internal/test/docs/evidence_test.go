@@ -74,7 +74,9 @@ var defences = map[string]string{
 		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedAfterAClockReading " +
 		"TestOutdatedClockReadingCostsOneDial TestWarningAboutUntimelyPreamblesIsRateLimited " +
 		"TestOnlyAMajorityMarksTheLocalClockWrong TestKeeperWithAWrongClockFollowsAndDoesNotAct " +
-		"TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight TestNoKeeperActsByItselfWhileTwoClocksDiffer",
+		"TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight TestNoKeeperActsByItselfWhileTwoClocksDiffer " +
+		"TestClockVotesBlockNoEviction TestClockVotesPostdateNoEviction TestClockVotesConfirmNoEviction " +
+		"TestClockVotesRefuseNoRevocation",
 	"N17": "TestNodeThatMissedRotationsComesBack TestNewcomerWithAnOldKeyringJoins " +
 		"TestRotationSurvivesARestartOfEveryNode TestRotationNamesLiveNodesThatDidNotFollow " +
 		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestSyncFetchesMissingEpochsInEitherDirection " +
@@ -143,7 +145,7 @@ var defences = map[string]string{
 		"TestSigningKeysOfOtherLengthsOrEncodingsAreRefused TestTokenTextHasOneForm " +
 		"TestNodeThatNeverJoinedCanBeRevoked TestEvictedMemberStaysSoWithAnotherRecord " +
 		"TestRevokedPeerStaysCutOffInANewEpoch TestNodeRevokedDuringItsHandshakeIsRefused " +
-		"TestEventOfARevokedClientIsNotDeliveredAfterARestart",
+		"TestEventOfARevokedClientIsNotDeliveredAfterARestart TestRotationReadmitsNoEvictedNode",
 	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
 		"TestIssuerOfAnEvictedKeeperIsRevoked TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce " +
 		"TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal " +
@@ -177,7 +179,8 @@ var defences = map[string]string{
 		"TestRunOfARevokedClientGetsNoAction TestFailedValueOfARevokedClientIsNotRetried TestStoredEventKeepsItsClient " +
 		"TestStreamSendsNothingAfterTheEndOfItsClient TestRequestThatArrivesAfterTheEvictionIsRefused",
 	"K23": "TestNodeConfirmsAnEvictionOnlyAfterItIsApplied TestStoredRevocationsAreAppliedBeforeTheNodeRuns " +
-		"TestRevocationsCountAsAppliedOnlyAfterTheRunnerAnswers",
+		"TestRevocationsCountAsAppliedOnlyAfterTheRunnerAnswers TestHostWithoutTheRevocationDoesNotConfirm " +
+		"TestEpochNamesTheNewestRevocationAlsoOfTheRootKey",
 	"K24": "TestTrustListEndsUnlistedNodes TestOnlyTheRootKeySignsTrustLists TestCorrectedTrustListEndsRenewedNodes " +
 		"TestTrustListRestoresControlAfterATheft TestRandomThefts",
 	"K25": "TestEndedKeyCannotUndoAnEviction TestEndedKeyCannotBringBackAnEvictedKey TestEndedKeyGivesNoRole " +
@@ -204,7 +207,10 @@ var defences = map[string]string{
 		"TestRecordThatIsNotTheNodesOwnIsRefused TestNodeIsAcceptedOnlyAtItsVirtualAddress " +
 		"TestForgedEvidenceIsCountedAndIgnored TestKeyIssuedLaterWinsWhateverTheSequence " +
 		"TestMemberWithAnothersRecordIsRefused TestWrongNodeAtAnEndpointIsRefused TestReplacedKeyIsNotAccepted " +
-		"TestReplacedNodeCannotShowTheRecordOfItsSuccessor",
+		"TestReplacedNodeCannotShowTheRecordOfItsSuccessor TestReplacedKeyDoesNotSpeakAsItsSuccessor " +
+		"TestSuccessorInheritsNoReportAndNoQuarantine TestStreamOfAReplacedKeyDoesNotSpeakAsItsSuccessor " +
+		"TestSuccessorInheritsNoObservedAddress TestForwarderCannotMoveTheAddressOfAMember " +
+		"TestProxiedDialDoesNotMoveTheAddressOfAMember TestReportOfAMemberHidesNoProblemOfAnotherHost",
 	"C02": "TestUnsentRefutationIsRepeated TestUnsignedReportsCountUntilASettingEndsIt " +
 		"TestMemberCannotAckForADeadMember TestMembersThatOthersReachAreAlive TestMemberThatSuspectsAllOthersIsReported " +
 		"TestUnsignedMessagesAboutThirdMembersAreDropped TestOneAccuserCannotFailAMember TestFilterSelectsMessagesForMemberlist " +
@@ -212,11 +218,12 @@ var defences = map[string]string{
 		"TestSuspicionOfAnEarlierIncarnationIsAnswered TestRefusedConnectionsAloneFailNobody " +
 		"TestOnlyTheProbedNodeCanVouch TestSuspicionFromBeforeARestartIsDropped " +
 		"TestSenderIsResponsibleForUnsignedSuspicion TestFewFalseSuspicionsAreNotReported " +
-		"TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice",
+		"TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice TestSpoiledRefutationFailsNoMember",
 	"C03": "TestRestartedNodeReceivesItsHighestIncarnation TestIncarnationAboveTheLimitIsRejected " +
 		"TestEntryThatIsNotCredibleIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
 		"TestClientCannotMoveALamportClockFarAhead TestSavedClocksOutOfBoundsAreRenamedAndLogged " +
-		"TestUnsignedSuspicionsAreLimited TestWitnessedTimeIsCappedAtTheClockTolerance",
+		"TestUnsignedSuspicionsAreLimited TestWitnessedTimeIsCappedAtTheClockTolerance " +
+		"TestWithheldClaimOfAnEarlierRunFailsNoMember",
 	"C04": "TestMemberCannotMakeOthersRunAnything TestEveryFlippedBitOfAnEventIsRefused " +
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
 		"TestSignedQueriesOutsideTheProfileAreRefused TestReplyVerifiesOnlyWithNodeKeyAndCluster " +
@@ -224,7 +231,7 @@ var defences = map[string]string{
 		"TestOriginSignatureIsBoundToEventOriginAndCluster TestPayloadThatItsClientDidNotSignIsNotDelivered " +
 		"TestAnotherPayloadThanTheAnnouncedIsRefused TestEventNamesALongPayloadByItsDigest " +
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
-	"C05": "TestMemberCannotReplayAnEventThatItKeptWaiting " +
+	"C05": "TestMemberCannotReplayAnEventThatItKeptWaiting TestOnlyTheOlderEventIsLateWithAnyClocksAndArrival " +
 		"TestEventIsNotAcceptedAgainAfterTheClockWasAhead TestGenuineEventRunsOnceForEver TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost " +
 		"TestEventIsAcceptedOnceAcrossRestarts TestEventForOneNodeIsDeliveredThereOnly " +
 		"TestRequestOfALostAgentIsResentAndNeverSignedAgain TestForwardedValueIsUnconfirmedAfterASilentKeeper " +
@@ -235,7 +242,8 @@ var defences = map[string]string{
 		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsInABatchAreAcceptedOnceEach " +
 		"TestMissedLargePayloadIsFetchedOnceFromAnyMember TestEventIsDeliveredOnlyWhereItsFiltersMatch " +
 		"TestEventTargetsOnlyNodesThatMatchItsFilters TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
-		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
+		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain " +
+		"TestEventFollowsTheHighestLamportTimeThatAClientCanSign",
 	"C06": "TestMemberCannotHoldBackALargeEventOfAnotherOrigin " +
 		"TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestUnavailablePayloadIsLoggedWhenItsEventExpires " +
@@ -244,12 +252,14 @@ var defences = map[string]string{
 		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestEventsFromBeforeThisRunAreAwaitedOnce " +
 		"TestOnlyObtainableEventsAreAwaited TestFirstEventAfterARestartWaitsForNothingThatExpired " +
 		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents " +
-		"TestPacketsAloneRepairALostEvent",
+		"TestPacketsAloneRepairALostEvent TestCopyOfAMemberDoesNotMisdirectThePull " +
+		"TestCopyOfAMemberHidesNoEventFromAReturningHost TestFirstMemberHidesNoMissedEvent",
 	"C07": "TestDeclaredLengthsInAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsFilteredAtBothEnds " +
 		"TestRosterIsFullAt4096Nodes TestDamagedRecordIsRefused TestBatchOverItsLimitsIsRefused",
 	"C08": "TestRelayedProbesAreLimited TestProbeWithAFalseSourceIsForged TestEndpointThatIsNoHostIsRefused " +
 		"TestLoopbackOfAnotherHostIsNoEndpoint TestAReplyIsPassedOnOnceAndToItsOriginOnly " +
-		"TestRelayedVouchesAreLimited TestFewPacketsAreForwardedForOneMember",
+		"TestRelayedVouchesAreLimited TestFewPacketsAreForwardedForOneMember " +
+		"TestIndirectProbesOfTheReceiverAreLimited",
 	"C09": "TestStatementsOfOthersThanKeepersAreIgnored TestOnlyAKeeperRotates " +
 		"TestRevocationsOutOfTheirLimitsAreRefused TestRevocationsOfARevokedKeeperAreSignedAgain TestRevocationsAreBounded " +
 		"TestInvalidRevocationOrdersAreRefused TestEveryFlippedBitOfARevocationIsRefused " +
@@ -275,10 +285,12 @@ var defences = map[string]string{
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
 		"TestStoredSuspicionsAreLimited TestForwardedTagChangesAreLimited " +
 		"TestTagChangesAfterRestartsAreLimited TestKnownRevocationIsNotVerifiedAgain TestEndedQueriesAreBounded " +
-		"TestFullBacklogRefusesEvents",
+		"TestFullBacklogRefusesEvents TestSuspicionAndItsRefutationDoNotCirculate " +
+		"TestFloodOfAMemberSuppressesNoValue TestGapsOfAnEvictedOriginEnd " +
+		"TestFloodOfOneMemberLeavesRoomForSummariesAndReceipts",
 	"C11": "TestPacketThatMemberlistNeverWritesIsRejected TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +
-		"TestInvalidPacketOfAMemberIsRefused TestFallbackPacketsAreChecked",
+		"TestInvalidPacketOfAMemberIsRefused TestFallbackPacketsAreChecked TestLongMetadataOfAMemberBlocksNoJoin",
 	"C12": "TestShellExecutesNothingOfAnEvent TestNamesAreRefusedAndNeverNormalised TestEventNames TestBadTagsAreRefused " +
 		"TestUnprintableTextStaysOutOfTheEnvironment TestTagCannotReplaceAnyOtherVariable " +
 		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentWithJSONInputHasSixFixedVariables " +
@@ -303,11 +315,11 @@ var defences = map[string]string{
 		"TestOnlyInvalidPacketsProveMisconduct TestFilterSelectsMessagesForMemberlist " +
 		"TestQuarantineDropsEntriesAboutThirdMembers TestQuarantinedMembersStreamCannotDescribeOthers " +
 		"TestNewIdentityIsNotInQuarantine TestProblemsOfTheClusterAreNamed " +
-		"TestQuarantineIsReportedOnce",
+		"TestQuarantineIsReportedOnce TestEvictionEndsTheWarningAboutAQuarantine",
 	"C21": "TestMemberCannotSendAReceiptForAnother TestNodeWithoutThePayloadSendsNoReceipt TestFollowReportsTheNodesThatHaveAnEvent",
 	"C22": "TestEvictedKeeperCannotShutOutOtherNodes TestRefusalWithoutAReasonIsRecorded TestReplacedNodeNamesItsReplacement " +
 		"TestRevokedNodeReceivesOnlyTheProof TestRevokedNodeCannotHoldASlot " +
-		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
+		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord TestRefusalsEndWithTheEvictionOfTheirMember",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion TestOlderRecordIsRefused",
 	"C24": "TestValueNeedsTheSignatureOfAValidKeeper TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack " +
 		"TestOnlyAClientWithTheGrantSetsAValue",
@@ -315,6 +327,7 @@ var defences = map[string]string{
 		"TestAgentCannotEraseThePinsOfOtherAgents TestAcceptedAddressKeepsTheFileOfAgentsReadable " +
 		"TestAgentCannotAnswerAQueryForAnotherNode",
 	"C26": "TestOrdinaryMemberWithTheNameOfAnIssuerSuppliesNoEnrollments TestOrdinaryMemberContestsNoEpoch",
+	"C27": "TestMemberCannotFetchTheAnswerOfAnotherMember",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths " +
 		"TestOnlyRootAndTheAgentsUserCanLeaveThroughTheSocket",
