@@ -191,7 +191,8 @@ func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if asking != nil {
-				e.Warn("cannot ask the other members: " + term.SafeText(rpc.ErrorText(asking)))
+				e.Warn("cannot ask the other members: {}. That needs a running agent, and a client on this host "+
+					"with the grant query:_witness", term.SafeText(rpc.ErrorText(asking)))
 			}
 			return session.SilentNodesError(missing,
 				"they may have seen other records: run {} again when {} shows them alive",
@@ -220,7 +221,7 @@ func printComparison(w io.Writer, hashes map[uint64]audit.Hash, witnessed map[st
 	if hasCompared {
 		fmt.Fprintln(w, "Root on this host could rewrite the log, and replace those checkpoints in about two hours.")
 	} else {
-		fmt.Fprintln(w, "Received no checkpoint from another host, so a rewrite by root would go unnoticed.")
+		fmt.Fprintln(w, "Compared no checkpoints from other hosts, so this check cannot detect a rewrite by root.")
 	}
 	fmt.Fprintln(w, "For lasting proof, export the log to another machine regularly: secgossip audit show --json")
 }
