@@ -573,7 +573,7 @@ func tryClone3() error {
 }
 
 // Threat L08: when the program ends, each of these processes has left its process group, ignores SIGTERM or
-// has closed its output. Without namespaces, the first two survive, as SECURITY.md documents.
+// has closed its output. Without namespaces, the first two survive, as threats.md documents.
 func TestNothingOutlivesARun(t *testing.T) {
 	fixture.SkipIfShort(t)
 	for name, row := range map[string]struct {

@@ -112,7 +112,7 @@ func (c *cluster) headerKey(n *lab.Node, epoch keyring.Epoch) needle {
 // and finds no retired secret.
 //
 // With GOEXPERIMENT=runtimesecret, the garbage collector also erases the expanded AES keys of retired epochs.
-// In the default build they remain until their memory is reused, as SECURITY.md states.
+// In the default build they remain until their memory is reused, as threats.md states.
 func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
