@@ -3,9 +3,12 @@ package issuer
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Closure describes why the keeper refuses an invitation that has not expired. It is zero if the invitation
@@ -41,4 +44,31 @@ func (i *Issuer) findEvictedHost(open invitation) Closure {
 		}
 	}
 	return Closure{}
+}
+
+// closeRevokedInvitations closes the oldest invitations that no host can use, until at most MaxInvitations are open.
+// It spares an invitation with a valid host, because `evict invitation.ID` must find that host.
+func (i *Issuer) closeRevokedInvitations(b *invitationBook, now time.Time) {
+	excess := len(b.openInvitations) - MaxInvitations
+	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(open invitation) bool {
+		if excess <= 0 || i.isUsable(open, now) || i.hasValidHost(open, now) {
+			return false
+		}
+		excess--
+		b.usedInvitations = append(b.usedInvitations, usedInvitation{Host: open.Host, Ends: open.Ends})
+		return true
+	})
+}
+
+func (i *Issuer) isUsable(open invitation, now time.Time) bool {
+	id := pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(open.Host)}
+	return i.findClosure(open, now) == Closure{} && !i.isRevoked(id)
+}
+
+func (i *Issuer) hasValidHost(open invitation, now time.Time) bool {
+	var keys []enrollments.Key
+	for _, use := range open.Uses {
+		keys = append(keys, use.Key)
+	}
+	return len(i.enrollmentBook.All().FindByKeys(keys).Usable(i.authority.Trust(), now)) > 0
 }
