@@ -3,6 +3,7 @@ package homedir
 import (
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/enroll"
@@ -36,7 +37,30 @@ func VerifyClientRenewal(c *Client, answer []byte, now time.Time) (*Client, erro
 	if err := checkRenewal(c, renewed.Certificate.Leaf, token); err != nil {
 		return nil, err
 	}
+	if err := checkRenewedChain(renewed, token); err != nil {
+		return nil, err
+	}
 	return renewed, nil
+}
+
+// checkRenewedChain returns an error unless the signer of the token has signed the certificate, and LoadClient accepts
+// the chain until it expires. The check of c.Trust is weaker. It accepts an ended signer, and it replaces a wrong
+// issuer with a known issuer.
+func checkRenewedChain(c *Client, token *rpcauth.Token) error {
+	leaf := c.Certificate.Leaf
+	if signer := token.Signer(); !slices.Equal(leaf.AuthorityKeyId, signer[:]) {
+		return fmt.Errorf("%w: the certificate and the token have different signers", pki.ErrMismatch)
+	}
+	roots, err := pki.ParseBundle(c.Trust.Bundle())
+	if err != nil {
+		return err
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(c.Certificate.Certificate...))
+	if err != nil {
+		return err
+	}
+	_, err = roots.VerifyChain(chain, leaf.NotAfter, pki.KindClient)
+	return err
 }
 
 // checkRenewal returns pki.ErrMismatch unless a verified certificate and token continue the identity of c. A member
