@@ -340,7 +340,8 @@ func TestReissuedKeeperIsTrusted(t *testing.T) {
 	r.Learn(c.sign(c.keeper("a"), parseRevocation("a evict k 0")))
 	key := keyOf("k anew")
 	issued := must(c.issuer.Node(pki.NodeRequest{
-		Name: "k", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}, Roles: []pki.Role{pki.RoleKeeper},
+		Name: "k", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9},
+		Roles: []pki.Role{pki.RoleKeeper},
 	}, now.Add(time.Second)))(t)
 	r.Learn(c.sign(identity{"k", key, issued.Credential}, parseRevocation("k evict x 1500")))
 	if got, want := r.texts(), []string{"a evict k 0", "k evict x 1500"}; !slices.Equal(got, want) {
@@ -498,5 +499,24 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	again := c.revocations()
 	if err := again.Load(folder, now); err != nil || unwritten.Has(RevocationsFile) || again.Digest() != r.Digest() {
 		t.Errorf("with space again: got %v, and %q is kept", err, again.texts())
+	}
+}
+
+// A keeper has lifted the root key's ban of k, and k was installed again.
+func TestKeeperRevokesAgainAfterTheEndOfItsBanByTheRootKey(t *testing.T) {
+	c := newCluster(t, "demo")
+	keepers, r := c.keepers(), c.revocations()
+	key := keyOf("the new k")
+	issued := must(c.issuer.Node(pki.NodeRequest{
+		Name: "k", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9},
+		Roles: []pki.Role{pki.RoleKeeper},
+	}, now.Add(time.Second)))(t)
+	keepers["k"] = identity{"k", key, issued.Credential}
+	for _, text := range []string{"root ban k 1", "a unban k 2", "k evict x 1500"} {
+		one := parseRevocation(text)
+		r.Learn(c.sign(keepers[one.Keeper], one))
+	}
+	if got, want := r.texts(), []string{"a unban k 2", "k evict x 1500"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
