@@ -33,7 +33,7 @@ const passphrase = "correct horse battery staple"
 //	deployer      client that may fire the event deploy
 //	reader        client that may list members
 //	other         first keeper of another cluster, also named web-1
-//	old           keeper and operator that expired too long ago for a renewal
+//	old, old-2    keeper with its operator, and node, that expired too long ago for a renewal
 //	aged, aged-2  keeper and node that were created 70 days ago, valid for 90 days
 //	off, off-2    keeper and node whose certificates expired 10 days ago
 func templates(t *testing.T) string {
@@ -47,7 +47,7 @@ func templates(t *testing.T) string {
 	}{
 		{"web-1", "demo", now},
 		{"other", "other", now},
-		{"old", "demo", now.Add(-homedir.NodeLife - pki.ReturnTime - time.Hour)},
+		{"old", "demo", now.Add(-oldHomeAge)},
 		{"aged", "demo", now.Add(-agedHomeAge)},
 		{"off", "demo", now.Add(-expiredHomeAge)},
 	} {
@@ -63,6 +63,7 @@ func templates(t *testing.T) string {
 	}
 	check(t, at("aged").IssueNode(t.Context(), at("aged-2"), homedir.NodeOrder{Name: "web-2"}, ask, now.Add(-agedHomeAge)))
 	check(t, at("off").IssueNode(t.Context(), at("off-2"), homedir.NodeOrder{Name: "web-2"}, ask, now.Add(-expiredHomeAge)))
+	check(t, at("old").IssueNode(t.Context(), at("old-2"), homedir.NodeOrder{Name: "web-2"}, ask, now.Add(-oldHomeAge)))
 	for name, grant := range map[string]rpcauth.Grant{"deployer": "event:deploy", "reader": "members:read"} {
 		order := homedir.ClientOrder{Name: pki.Name(name), Grants: []rpcauth.Grant{grant}}
 		check(t, at("web-1").IssueClient(t.Context(), at(name), order, ask, now))
@@ -75,6 +76,8 @@ const (
 	agedHomeAge = 70 * 24 * time.Hour
 	// expiredHomeAge is an age at which certificates have expired, but can still be renewed.
 	expiredHomeAge = homedir.NodeLife + 10*24*time.Hour
+	// oldHomeAge is an age at which certificates can no longer be renewed.
+	oldHomeAge = homedir.NodeLife + pki.ReturnTime + time.Hour
 )
 
 func check(t *testing.T, err error) {

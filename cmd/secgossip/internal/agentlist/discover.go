@@ -93,7 +93,7 @@ func FetchKeepers(ctx context.Context, e *cli.Env, home homedir.Home, agents []h
 	defer agent.Close()
 	trust, err := FetchTrust(ctx, e, agent)
 	if err != nil {
-		first := &session.Session{Addr: agents[0].String(), Client: agent}
+		first := &session.Session{Addr: agents[0].String(), Client: agent, IsClientOnly: home.HasClientAlone()}
 		return nil, first.ExplainCallError(err)
 	}
 	if len(trust.GetKeepers()) == 0 {
@@ -142,9 +142,20 @@ func (list *List) FindUnlisted(keepers KeeperHosts) (unlisted []homedir.Agent) {
 	return unlisted
 }
 
-// Check calls all agents at once as the client of a home, and returns the error of each call. It uses one client,
-// because several clients would overwrite each other's revocations.
+// Check returns the error of a test call to each agent.
 func Check(ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.Agent) []error {
+	return CallEach(ctx, e, home, agents, func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
+		_, err := FetchTrust(ctx, e, agent)
+		return err
+	})
+}
+
+// CallEach calls all agents at once as the client of a home, and returns the error of each call. It uses one client,
+// because several clients would overwrite each other's revocations.
+func CallEach(
+	ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.Agent,
+	call func(context.Context, secgossipv1connect.AgentServiceClient) error,
+) []error {
 	if len(agents) == 0 {
 		return nil
 	}
@@ -161,7 +172,9 @@ func Check(ctx context.Context, e *cli.Env, home homedir.Home, agents []homedir.
 			agentClient = several.Clients()[i]
 		}
 		checks.Go(func() {
-			_, results[i] = FetchTrust(ctx, e, agentClient)
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout(e))
+			defer cancel()
+			results[i] = call(ctx, agentClient)
 			if errors.Is(results[i], context.DeadlineExceeded) {
 				results[i] = errors.New("no answer")
 			}

@@ -28,9 +28,10 @@ type Result struct {
 }
 
 // AddHost enrolls the host unless it is a member, promotes it if the setup is for a keeper, and starts its agent.
-// invite returns an invitation. useRoot decrypts the root key for one call.
+// checkIdentity can refuse a member. invite returns an invitation. useRoot decrypts the root key for one call.
 func (l Laptop) AddHost(
-	ctx context.Context, setup Setup, invite func() (string, error), useRoot func(func(*pki.Authority) error) error,
+	ctx context.Context, setup Setup, checkIdentity func() error,
+	invite func() (string, error), useRoot func(func(*pki.Authority) error) error,
 ) (Result, error) {
 	isMember := l.Membership.Node != ""
 	if err := l.checkMember(setup.Node); isMember && err != nil {
@@ -38,6 +39,11 @@ func (l Laptop) AddHost(
 	}
 	if setup.IsKeeper && isMember {
 		if err := l.sendRoots(); err != nil {
+			return Result{}, err
+		}
+	}
+	if isMember {
+		if err := checkIdentity(); err != nil {
 			return Result{}, err
 		}
 	}
@@ -99,6 +105,39 @@ func (l Laptop) NewEvictedError() error {
 	return problem.New(fmt.Errorf("%s is the evicted node %.64s", l.Destination, node),
 		"reinstall that host. If you still trust it, run {} on it as root instead. Then repeat the command",
 		wipeCommand())
+}
+
+// NewExpiredError returns the error for a host whose certificate expired too long ago for a renewal.
+func (l Laptop) NewExpiredError(node *pki.Credential) error {
+	first := problem.Do("if its agent still runs, check the clock of this machine. Otherwise the host needs new keys.")
+	if node.HasRole(pki.RoleKeeper) {
+		first = problem.Do("{} First evict this keeper with {}, and make that final with {}.", first,
+			problem.Here("secgossip evict {1}", node.Name), problem.Here("secgossip evict {1} --via HOST", node.Name))
+	}
+	return problem.New(
+		fmt.Errorf("the certificate of %s expired on %s, too long ago for a renewal",
+			term.SafeText(string(node.Name)), term.FormatDate(node.NotAfter)),
+		"{} Run {} on it as root. Then run this command again", first, wipeCommand())
+}
+
+// ReadCredential returns the unverified credential that the host has sent, or nil. An earlier release sends it only
+// with its records, which need a running agent.
+func (l Laptop) ReadCredential() *pki.Credential {
+	raw := l.Membership.Credential
+	if raw == nil {
+		got, _ := l.callHost(request{WantsRecords: true}) // empty after an error
+		raw = got.Records.Credential
+	}
+	bundle, err := l.Home.CurrentBundle()
+	if err != nil {
+		return nil
+	}
+	trust, err := pki.ParseBundle(bundle)
+	if err != nil {
+		return nil
+	}
+	node, _ := trust.ReadVerified(raw) // nil after an error
+	return node
 }
 
 // checkCluster returns an error unless the host is a node of the laptop's cluster.

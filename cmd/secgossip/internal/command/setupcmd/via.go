@@ -118,6 +118,11 @@ func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitatio
 				view, err = inviteOne(ctx, s, order, name)
 				return err
 			})
+			if setup.IsKeeper && session.ExitCode(err) == session.ExitUnreachable {
+				promotion := problem.Do("a new host needs a live keeper. If none is left, first promote a member: {}",
+					problem.Here("secgossip invite NAME --role keeper --via HOST"))
+				return "", problem.New(err, "{}", problem.Join("\n", session.HintOf(err), promotion))
+			}
 			return view.Invitation, err
 		}
 		wasMember := laptop.Membership.Node == name
@@ -126,7 +131,8 @@ func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitatio
 		}
 		warnOfUncorrectedAddress(e, laptop, setup)
 		setup.PublicIP = laptop.PublicIP()
-		result, err := laptop.AddHost(ctx, setup, invite, func(f func(*pki.Authority) error) error {
+		check := func() error { return checkExistingIdentity(ctx, e, laptop, setup) }
+		result, err := laptop.AddHost(ctx, setup, check, invite, func(f func(*pki.Authority) error) error {
 			return pkiflag.WithRoot(ctx, e, laptop.Home, flags.root, func(ask homedir.Passphrase) error {
 				return laptop.Home.UseRoot(ask, f)
 			})
