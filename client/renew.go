@@ -155,9 +155,9 @@ func (r *renewalState) checkRefusal() error {
 	if r.refusal == nil || time.Now().After(r.pausedUntil) {
 		return nil
 	}
-	return problem.New(r.refusal, "run {} and {}. Then remove the folder client from this home, and run {}",
+	return problem.New(r.refusal, "run {} and {}. Then run {} with a new folder, because the eviction revokes this key",
 		problem.OnKeeper("secgossip evict client NAME"), problem.OnKeeper("secgossip invite client NAME --grant GRANT"),
-		problem.Here("secgossip enroll"))
+		problem.OnOther("secgossip --home DIR enroll"))
 }
 
 // renewLocked starts a renewal attempt, unless an attempt is already running. The caller must hold renewals.mu.

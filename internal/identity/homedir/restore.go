@@ -75,8 +75,8 @@ func (h Home) Restore(ctx context.Context, order RestoreOptions, now time.Time) 
 	return restored, nil
 }
 
-// RestoreRoot restores only the root key from a backup into this home, which must not have one. The caller
-// must hold LockRoot.
+// RestoreRoot restores only the root key from a backup into this home. It overwrites only a root key that was
+// replaced. The caller must hold LockRoot.
 func (h Home) RestoreRoot(order RestoreOptions) error { return h.restoreRoot(order, false) }
 
 // restoreRoot implements RestoreRoot. If borrowed is true, it also writes ca/borrowed.
@@ -86,9 +86,10 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 		return err
 	}
 	draft := Home(h.rawPath(rootDraft))
-	if h.HasRoot() {
+	if h.HasRoot() && (borrowed || !h.HasOutdatedRoot()) {
 		return problem.New(fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists),
-			"the root is here: nothing was changed")
+			"nothing was changed. If another machine has replaced the root key, run {} first",
+			problem.Here("secgossip status"))
 	}
 	_, files, err := openBackup(order)
 	if err != nil {

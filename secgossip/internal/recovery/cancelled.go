@@ -41,7 +41,7 @@ func (p *planner) findCancellations() {
 			if n.isRevokedBy(&r) && (n.isStaying || p.canRenewItself(n)) {
 				cancellation.Kind, cancellation.Name, cancellation.IsKeeper = n.Kind, n.Name, n.isKeeper()
 				isReadmitted = true
-				if n.isKeeper() || isLate {
+				if n.isKeeper() || isLate || p.IsRootStolen && p.hasSuccessor(n) {
 					p.noteUndecided(n)
 				}
 			}
@@ -55,6 +55,13 @@ func (p *planner) findCancellations() {
 		}
 	}
 	slices.Sort(p.Undecided)
+}
+
+// hasSuccessor reports whether a later node has taken the name of n. The operator may have reinstalled that host.
+func (p *planner) hasSuccessor(n *node) bool {
+	return slices.ContainsFunc(p.nodes, func(other *node) bool {
+		return other.Name == n.Name && other.FirstSeenAt().After(n.FirstSeenAt())
+	})
 }
 
 // isAfterFirstList reports whether the plan repeats a command, and a revocation may be later than the list of that

@@ -49,6 +49,15 @@ func ListEmergencyWarnings(e *cli.Env) []doctor.Finding {
 	return []doctor.Finding{doctor.NewStatusFinding(problem.RootStolen.New(suggestContinuation(emergency), files))}
 }
 
+// ListOutdatedRootAdvice returns the advice of `status` for a home whose root key was replaced, or nothing.
+func ListOutdatedRootAdvice(e *cli.Env) []doctor.Finding {
+	home, err := e.Home()
+	if err != nil || !home.HasOutdatedRoot() {
+		return nil
+	}
+	return []doctor.Finding{doctor.NewStatusFinding(problem.RootOutdated.New())}
+}
+
 // WarnOfLastList warns that the rest of an emergency will end the result of a command.
 func WarnOfLastList(e *cli.Env, result string) {
 	if _, emergency := findEmergency(e); emergency != nil {

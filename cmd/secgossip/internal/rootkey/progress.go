@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Member is the progress of one member in the JSON output of `pki rotate`.
@@ -27,6 +28,7 @@ type Member struct {
 
 	report   *succession.State // the member's reply; nil if it has not answered
 	isKeeper bool
+	hasLeft  bool // the result names the member, but the rotation does not wait for it
 }
 
 // The states of a member during a rotation of the root key, in chronological order.
@@ -67,9 +69,16 @@ func (r *Rotation) FetchProgress(
 		known = lists.Convert(r.Stolen.Nodes, func(node homedir.ListedNode) string { return string(node.Name) })
 	}
 	listed := cluster.MembersOf(answer.GetMembers())
-	for _, m := range listed {
-		if m.IsExpected() {
-			members = append(members, Member{Node: m.Name, Status: m.Status, State: stateNotReached})
+	r.leftKeepers = nil
+	for _, message := range answer.GetMembers() {
+		m := cluster.MemberOf(message)
+		hasLeft := !m.IsExpected() && m.Status == string(secgossip.StatusLeft)
+		if hasLeft && message.GetKeeper() {
+			r.leftKeepers = append(r.leftKeepers, m.Name)
+		}
+		// A listed host that has left can return, and accepts the stolen key until it meets a member.
+		if m.IsExpected() || hasLeft && r.Stolen != nil {
+			members = append(members, Member{Node: m.Name, Status: m.Status, State: stateNotReached, hasLeft: hasLeft})
 		}
 	}
 	for _, name := range known {

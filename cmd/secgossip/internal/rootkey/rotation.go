@@ -41,7 +41,8 @@ type Rotation struct {
 	// Stolen is set if the old root key is stolen. The rotation then ignores all nodes and issuing keys that it lacks.
 	Stolen *homedir.StolenRoot
 
-	programs map[string]int // for each possibly older Go program, the number of queries without an answer
+	programs    map[string]int // for each possibly older Go program, the number of queries without an answer
+	leftKeepers []string       // keepers that have left for good, but are not evicted
 }
 
 // ReplaceRoot moves the cluster to the root key next. It returns all members, and the names of the members that have
@@ -143,7 +144,7 @@ func (r *Rotation) mayCertify(m Member) bool {
 // isAwaited reports whether the rotation waits for a member. An absent ordinary host must not keep a stolen key valid.
 func (r *Rotation) isAwaited(m Member) bool {
 	mayFollow := r.Stolen != nil && !m.isKeeper && m.report == nil && m.Status != string(secgossip.StatusAlive)
-	return !mayFollow && !slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node)
+	return !mayFollow && !m.hasLeft && !slices.Contains(r.SkippedNodes, m.Node) && !r.isOlderProgram(m.Node)
 }
 
 // IsSkippedAndAbsent reports whether --without names a member that has not answered.
@@ -157,8 +158,12 @@ func (r *Rotation) HasLaggingMember(members []Member) bool {
 }
 
 // CheckSkippedNodes returns a usage error if --without names no member, because a typo would skip the wrong host.
-// It warns of a skipped keeper.
+// It warns of each keeper that is skipped or has left.
 func (r *Rotation) CheckSkippedNodes(members []Member) error {
+	for _, name := range r.leftKeepers {
+		r.Warn("keeper {} has left, and cannot follow the new root key later. If it is gone for good, evict it. "+
+			"If it comes back, {}", term.SafeText(name), problem.RootMissed.Fix.With(name))
+	}
 	for _, name := range r.SkippedNodes {
 		i := slices.IndexFunc(members, func(m Member) bool { return m.Node == name })
 		if i < 0 {

@@ -49,11 +49,11 @@ func (p *Plan) Execute(ctx context.Context, order Order) (*Result, error) {
 	if p.request.IsLaptop {
 		var rootErr error
 		result.Root, rootErr = p.replaceRoot(ctx, order.Replacement, old.Read, next.Read)
-		err = errors.Join(err, rootErr)
 		if result.Root != nil && result.Root.IsFinished {
 			result.IsFinished = true
-			return result, err
+			return result, errors.Join(replaceRepetition(err), rootErr)
 		}
+		err = errors.Join(err, rootErr)
 		if ctx.Err() != nil {
 			err = errors.New("interrupted; the trust list holds, but the stolen root key may still work")
 		}

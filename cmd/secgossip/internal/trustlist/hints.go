@@ -33,6 +33,17 @@ func AddRepetition(err error, command problem.Fix) error {
 	return addHint(err, problem.Do("to repeat the eviction, run {}", command))
 }
 
+// replaceRepetition replaces the hints of an earlier step after the end of an emergency. A repeated command would begin
+// another emergency. It returns nil if err is nil.
+func replaceRepetition(err error) error {
+	if err == nil {
+		return nil
+	}
+	return problem.New(err, "the recovery has finished, and another run would start a new one. "+
+		"To check the result at another keeper, run {}",
+		problem.Here("secgossip pki rotate --status --rpc-addr NAME@HOST:PORT"))
+}
+
 // ExplainOtherRoot adds the next steps to err, if the stolen root key has a successor that this home lacks.
 func ExplainOtherRoot(err error) error {
 	switch {

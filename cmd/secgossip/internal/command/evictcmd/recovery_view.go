@@ -203,9 +203,12 @@ func (view *recoveryView) show(w io.Writer, e *cli.Env) {
 	if view.isRootStolen {
 		view.showRootKey(w, e)
 	}
-	if view.since == "" {
+	switch {
+	case view.isRootStolen && view.isFinished:
+		fmt.Fprintln(w, "If a host that stays is the attacker's, evict it as guides/stolen.md describes.")
+	case view.since == "":
 		fmt.Fprintln(w, "If a host that stays is the attacker's, run the command again without its name.")
-	} else {
+	default:
 		fmt.Fprintf(w, "If a host that stays is the attacker's, run the command again with an earlier time than %s.\n",
 			view.since)
 	}
@@ -307,13 +310,14 @@ func (view *recoveryView) showInvitations(w io.Writer) {
 			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool {
 				return other.Name == identity.Name && other.Kind == identity.Kind
 			})
-		if !isTaken && !slices.Contains(invitations, line) {
+		isEvicted := identity.Kind == pki.KindClient.String() && identity.Name == view.Name
+		if !isTaken && !isEvicted && !slices.Contains(invitations, line) {
 			invitations = append(invitations, line)
 		}
 	}
 	if len(invitations) > 0 {
 		fmt.Fprintf(w, "Some of these may be the attacker's. Invite only your own.\n"+
-			"First move the old home of a host away, or the folder client in the home of a client:\n  %s\n",
+			"First move the old home of a host away. A client enrolls again in its current home:\n  %s\n",
 			strings.Join(invitations, "\n  "))
 	}
 	if view.ClientsEnded {

@@ -49,6 +49,7 @@ func NewStatusCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			view.Warnings = slices.Insert(view.Warnings, 0, warnings...)
+			view.Advice = append(view.Advice, newroot.ListOutdatedRootAdvice(e)...)
 			doctor.FormatHints(e.LocalizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.PrintResult(view, func(w io.Writer) { console.PrintHealth(w, view) }); err != nil {
 				return err
