@@ -123,7 +123,7 @@ func runTest(program, dir, test string) (verdict, output string) {
 	command.Dir = filepath.Join(moduleDir, dir)
 	raw, err := command.CombinedOutput()
 	output = string(raw)
-	match := regexp.MustCompile(`(?m)^--- (PASS|FAIL|SKIP): ` + test + ` `).FindStringSubmatch(output)
+	match := regexp.MustCompile(`(?m)^ *--- (PASS|FAIL|SKIP): ` + test + ` `).FindStringSubmatch(output)
 	if match == nil || strings.Contains(output, "\npanic: ") || (err != nil) != (match[1] == "FAIL") {
 		return "", output
 	}

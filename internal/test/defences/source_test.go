@@ -44,7 +44,7 @@ func TestRemovalsFitTheSource(t *testing.T) {
 // readEvidence returns the names of the tests that internal/test/docs/evidence_test.go lists for each threat id.
 func readEvidence(t *testing.T) map[string][]string {
 	t.Helper()
-	entry, name := regexp.MustCompile(`(?ms)^\t"([A-Z]\d\d)": (.*?),$`), regexp.MustCompile(`\w+`)
+	entry, name := regexp.MustCompile(`(?ms)^\t"([A-Z]\d\d)": (.*?),$`), regexp.MustCompile(`[\w/]+`)
 	evidence := make(map[string][]string)
 	for _, match := range entry.FindAllStringSubmatch(readFile(t, "internal/test/docs/evidence_test.go"), -1) {
 		evidence[match[1]] = name.FindAllString(match[2], -1)
@@ -52,9 +52,10 @@ func readEvidence(t *testing.T) map[string][]string {
 	return evidence
 }
 
-// hasTest reports whether the package in dir declares the test.
+// hasTest reports whether the package in dir declares the test, or the parent of a subtest.
 func hasTest(t *testing.T, dir, test string) bool {
 	t.Helper()
+	test, _, _ = strings.Cut(test, "/")
 	files, err := os.ReadDir(filepath.Join(moduleDir, dir))
 	if err != nil {
 		t.Fatal(err)

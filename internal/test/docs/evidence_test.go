@@ -145,7 +145,8 @@ var defences = map[string]string{
 		"TestSigningKeysOfOtherLengthsOrEncodingsAreRefused TestTokenTextHasOneForm " +
 		"TestNodeThatNeverJoinedCanBeRevoked TestEvictedMemberStaysSoWithAnotherRecord " +
 		"TestRevokedPeerStaysCutOffInANewEpoch TestNodeRevokedDuringItsHandshakeIsRefused " +
-		"TestEventOfARevokedClientIsNotDeliveredAfterARestart TestRotationReadmitsNoEvictedNode",
+		"TestEventOfARevokedClientIsNotDeliveredAfterARestart TestRotationReadmitsNoEvictedNode " +
+		"TestEvictedHostReturnsOnlyWithNewKeys TestScripts/via_evicted",
 	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
 		"TestIssuerOfAnEvictedKeeperIsRevoked TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce " +
 		"TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal " +
@@ -153,7 +154,8 @@ var defences = map[string]string{
 		"TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper TestStoredCredentialEndsWithItsKeeper",
 	"K17": "TestDiallerIgnoresTheRefusalOfAReplacedNode " +
 		"TestDiallerDoesNotBelieveARevokedNode " +
-		"TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
+		"TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation " +
+		"TestEvictionByTheRootKeyStaysFinal TestBansOfItsNamesDoNotDisableTheRootKey",
 	"K18": "TestEndedKeyChangesNothing " +
 		"TestDiallerRefusesAStrangerAfterAReplacement " +
 		"TestNewRunnerKeepsTheIssuersOfAReplacedRootKey " +
@@ -169,11 +171,13 @@ var defences = map[string]string{
 		"TestClientLearnsOfAnEvictionFromItsOtherAgent TestFileOfFurtherAgentsIsReadAsEditorsSaveIt",
 	"K20": "TestRepeatedRequestIsRecordedBeforeItsAnswer " +
 		"TestInvitedByFindsIndirectInvitations TestInviterIsRecorded TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
-		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder",
+		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder TestSecondInviterOfAKeyIsRefused " +
+		"TestInvitationsOfAnEvictedClientLeaveRoom",
 	"K21": "TestSecondInvitationDoesNotHideThatANameIsTaken TestKeyOfAnEndedInvitationServesNoOtherInvitation " +
 		"TestRepeatedRequestTakesNoNameFromASuccessor " +
 		"TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
-		"TestNameIsFreeWhenItsNodeIsGoneForGood",
+		"TestNameIsFreeWhenItsNodeIsGoneForGood TestEnrollmentReservesItsNameExceptForItsInviterOrAnAdministrator " +
+		"TestKeeperHoldsItsNameUntilItsEviction TestNoGuestIsNamedAfterAToken",
 	"K22": "TestQueuedEventRunsUnlessItsClientWasRevoked TestWaitingEventsOfAnEvictedClientAreDropped " +
 		"TestClientThatIsEvictedDuringItsRequestSetsNoValue TestClientThatIsEvictedDuringItsCallRevokesNothing " +
 		"TestRunOfARevokedClientGetsNoAction TestFailedValueOfARevokedClientIsNotRetried TestStoredEventKeepsItsClient " +
@@ -200,7 +204,7 @@ var defences = map[string]string{
 		"TestRecordsOfAnotherClusterAreRefused TestNamesFromAHostStayOneArgument TestLargeMessagesAreRefused " +
 		"TestHostCannotControlTheTerminal",
 	"K33": "TestSkippedEventOfAnotherClientSuppressesNoRun TestRunOfAnotherClientDoesNotCountForAnEvent " +
-		"TestEventIDOfAnotherClientIsRefused",
+		"TestEventIDOfAnotherClientIsRefused TestClientCannotAnswerABuiltinQuery",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
@@ -325,7 +329,7 @@ var defences = map[string]string{
 		"TestOnlyAClientWithTheGrantSetsAValue",
 	"C25": "TestMemberCannotReplaceTheTokenOfItsClientWithAForgery TestRenewalMustContinueThePresentIdentity " +
 		"TestAgentCannotEraseThePinsOfOtherAgents TestAcceptedAddressKeepsTheFileOfAgentsReadable " +
-		"TestAgentCannotAnswerAQueryForAnotherNode",
+		"TestAgentCannotAnswerAQueryForAnotherNode TestMemberCannotDamageTheCertificateOfItsClient",
 	"C26": "TestOrdinaryMemberWithTheNameOfAnIssuerSuppliesNoEnrollments TestOrdinaryMemberContestsNoEpoch",
 	"C27": "TestMemberCannotFetchTheAnswerOfAnotherMember",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +

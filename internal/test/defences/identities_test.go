@@ -1,0 +1,102 @@
+package defences
+
+// identityRemovals are the removals for invitations, renewals and evictions by the root key.
+var identityRemovals = []removal{
+	{
+		id: "K15", effect: "an evicted node key enrolls again",
+		file: "internal/identity/issuer/reuse.go", test: "TestEvictedHostReturnsOnlyWithNewKeys",
+		testDir: "internal/agent/netprocess",
+		old:     "isNode && i.isKeyRevoked(key)",
+		new:     "false",
+	},
+	{
+		id: "K15", effect: "an evicted host is promoted",
+		file: "cmd/secgossip/internal/command/setupcmd/via_identity.go", test: "TestScripts/via_evicted",
+		testDir: "cmd/secgossip",
+		old:     "slices.Contains(answers, errEvicted)",
+		new:     "false",
+	},
+	{
+		id: "K15", effect: "the root key certifies an evicted client's key",
+		file: "internal/identity/homedir/laptop.go", test: "TestScripts/via_evicted",
+		testDir: "cmd/secgossip",
+		old:     "!hasNewKey &&",
+		new:     "false &&",
+	},
+	{
+		id: "K17", effect: "a keeper's repetition ends the precedence of the root key",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestEvictionByTheRootKeyStaysFinal",
+		testDir: "secgossip",
+		old:     "!r.isByRoot && byRoot.hasRevoked(r.signer)",
+		new:     "false && byRoot.hasRevoked(r.signer)",
+	},
+	{
+		id: "K17", effect: "a keeper named root displaces the root key's eviction",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestEvictionByTheRootKeyStaysFinal",
+		testDir: "secgossip",
+		old:     "r.isByRoot && !hasRoot",
+		new:     "false",
+	},
+	{
+		id: "K17", effect: "the root key signs under a banned name",
+		file: "secgossip/revoke_with_root_key.go", test: "TestBansOfItsNamesDoNotDisableTheRootKey",
+		old: "!isBanned(name)",
+		new: "true",
+	},
+	{
+		id: "K20", effect: "a key gets a second inviter",
+		file: "internal/identity/issuer/reuse.go", test: "TestSecondInviterOfAKeyIsRefused",
+		testDir: "internal/agent/netprocess",
+		old:     "former.Key == key &&",
+		new:     "false &&",
+	},
+	{
+		id: "K20", effect: "the invitations of an evicted client keep their slots",
+		file: "internal/identity/issuer/issuer.go", test: "TestInvitationsOfAnEvictedClientLeaveRoom",
+		testDir: "internal/agent/netprocess",
+		old:     "i.closeRevokedInvitations(&next, now)",
+		new:     "",
+	},
+	{
+		id: "K21", effect: "an enrollment reserves no name",
+		file: "internal/identity/issuer/reuse.go", test: "TestEnrollmentReservesItsNameExceptForItsInviterOrAnAdministrator",
+		testDir: "internal/agent/netprocess",
+		old:     "return &host",
+		new:     "return nil",
+	},
+	{
+		id: "K21", effect: "a keeper loses its name by force-leave",
+		file: "internal/agent/service/invitations.go", test: "TestKeeperHoldsItsNameUntilItsEviction",
+		testDir: "internal/agent/netprocess",
+		old:     "isKeeper || trust.HasIssuingKey(pki.Name(name))",
+		new:     "isKeeper && false",
+	},
+	{
+		id: "K21", effect: "a guest is named after a token",
+		file: "internal/identity/issuer/reuse.go", test: "TestNoGuestIsNamedAfterAToken",
+		testDir: "internal/agent/netprocess",
+		old:     "idPattern.MatchString(string(name))",
+		new:     "false",
+	},
+	{
+		id: "K21", effect: "a guest with the name of a token is evicted by that name",
+		file: "internal/agent/evictions/eviction.go", test: "TestNoGuestIsNamedAfterAToken",
+		testDir: "internal/agent/netprocess",
+		old:     " && !isPseudoName(one.Name)",
+		new:     "",
+	},
+	{
+		id: "K33", effect: "a client answers a built-in query",
+		file: "internal/agent/service/queries.go", test: "TestClientCannotAnswerABuiltinQuery",
+		testDir: "internal/agent/netprocess",
+		old:     "strings.HasPrefix(query.Name, \"_\")",
+		new:     "strings.HasPrefix(query.Name, \"__\")",
+	},
+	{
+		id: "C25", effect: "a client stores a chain that it cannot load",
+		file: "internal/identity/homedir/verify_renewal.go", test: "TestMemberCannotDamageTheCertificateOfItsClient",
+		testDir: "client",
+		old:     "checkRenewedChain(renewed, token); err != nil",
+		new:     "checkRenewedChain(renewed, token); false",
+	},
+}
