@@ -71,7 +71,7 @@ func TestSecondInviterOfAKeyIsRefused(t *testing.T) {
 }
 
 // Threat K21: no member has the name until the first start of its host.
-func TestEnrollmentReservesItsNameExceptForItsInviterOrAnAdministrator(t *testing.T) {
+func TestEnrollmentReservesItsNameAgainstOtherClients(t *testing.T) {
 	s, order := newScene(t), rpcauth.Invitation{Name: "db-1"}
 	ci, other := s.issueClient("ci", "enroll:mint"), s.issueClient("other", "enroll:mint")
 	for _, by := range []*sceneClient{ci, ci, s.admin} {

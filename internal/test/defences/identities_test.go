@@ -59,7 +59,7 @@ var identityRemovals = []removal{
 	},
 	{
 		id: "K21", effect: "an enrollment reserves no name",
-		file: "internal/identity/issuer/reuse.go", test: "TestEnrollmentReservesItsNameExceptForItsInviterOrAnAdministrator",
+		file: "internal/identity/issuer/reuse.go", test: "TestEnrollmentReservesItsNameAgainstOtherClients",
 		testDir: "internal/agent/netprocess",
 		old:     "return &host",
 		new:     "return nil",

@@ -176,7 +176,7 @@ var defences = map[string]string{
 	"K21": "TestSecondInvitationDoesNotHideThatANameIsTaken TestKeyOfAnEndedInvitationServesNoOtherInvitation " +
 		"TestRepeatedRequestTakesNoNameFromASuccessor " +
 		"TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
-		"TestNameIsFreeWhenItsNodeIsGoneForGood TestEnrollmentReservesItsNameExceptForItsInviterOrAnAdministrator " +
+		"TestNameIsFreeWhenItsNodeIsGoneForGood TestEnrollmentReservesItsNameAgainstOtherClients " +
 		"TestKeeperHoldsItsNameUntilItsEviction TestNoGuestIsNamedAfterAToken",
 	"K22": "TestQueuedEventRunsUnlessItsClientWasRevoked TestWaitingEventsOfAnEvictedClientAreDropped " +
 		"TestClientThatIsEvictedDuringItsRequestSetsNoValue TestClientThatIsEvictedDuringItsCallRevokesNothing " +
