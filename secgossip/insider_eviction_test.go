@@ -179,6 +179,8 @@ func TestClockVotesConfirmNoEviction(t *testing.T) {
 	skipIfShort(t)
 	for _, offset := range []time.Duration{-30 * time.Minute, 15 * 24 * time.Hour} {
 		inSubtest(t, func(t *testing.T, c *cluster) {
+			time.Sleep(time.Hour)
+			c.age = time.Hour // a host ignores a time before its certificate
 			all := c.startHosts(5)
 			keeper, victim, liars := all[0], all[1], all[2:]
 			c.net.Block(keeper.addr.Addr(), victim.addr.Addr())
