@@ -25,6 +25,7 @@ type Checker struct {
 	members       *List
 	filter        *guard.Filter
 	probeInterval time.Duration // memberlist's probe interval
+	repeatDelay   time.Duration // between a ping and its copies
 	versions      []uint8       // memberlist's protocol versions
 	suspects      suspects
 	refutation    refutation
@@ -36,8 +37,9 @@ func NewChecker(members *List, filter *guard.Filter, detector *Detector) *Checke
 	return &Checker{
 		config: &members.config, members: members, filter: filter,
 		probeInterval: detector.settings.ProbeInterval, versions: detector.settings.BuildVsnArray(),
-		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)},
-		wake:       make(chan struct{}, 1),
+		repeatDelay: detector.settings.ProbeTimeout / 2,
+		refutation:  refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)},
+		wake:        make(chan struct{}, 1),
 	}
 }
 
@@ -51,6 +53,7 @@ func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]b
 	evidence = c.filter.TrackMessages(to, messages, time.Now())
 	c.refutation.storeOwnAliveMessage(c.config.Name, messages)
 	c.updateSuspicions(messages, true)
+	c.repeatLostPings(to, messages)
 	return evidence, c.filter.NewVouchRequests(to, messages, rand.Read)
 }
 
@@ -70,6 +73,7 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 	}
 	c.AddEvidence(gossip.Evidence)
 	messages, unproven := c.filter.FilterMessages(from, c.members.IsQuarantined(from.Name), messages, time.Now())
+	c.members.pings.recordAcks(from.Name, messages)
 	for _, p := range unproven {
 		c.askToRefute(p)
 	}
@@ -123,7 +127,10 @@ func (c *Checker) AddEvidence(evidence [][]byte) {
 func (c *Checker) Claims() wire.Claims { return c.filter.Claims() }
 
 // Forget removes the failure history of a node that the roster has forgotten.
-func (c *Checker) Forget(name pki.Name) { c.filter.Forget(name) }
+func (c *Checker) Forget(name pki.Name) {
+	c.filter.Forget(name)
+	c.members.pings.forgetMember(name)
+}
 
 // ForgetConduct ends the quarantine of a name, and resets the count of its false suspicions.
 func (c *Checker) ForgetConduct(name pki.Name) {

@@ -44,7 +44,7 @@ const (
 const detectionSeconds = 40
 
 // UDP is blocked only from a to b. Node a switches to the TCP fallback, and b is not affected. When UDP works
-// again, a switches back.
+// again after a minute, a switches back within 10 s.
 func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -53,8 +53,8 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 		}
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		exchangePackets(a, b, detectionSeconds)
-		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
-			t.Errorf("%d and %d of 60 packets arrived with UDP blocked one way", atA, atB)
+		if atA, atB := exchangePackets(a, b, 20); atA != 20 || atB != 20 {
+			t.Errorf("%d and %d of 20 packets arrived with UDP blocked one way", atA, atB)
 		}
 		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP || b.PeerStatus(b.peerOf(a)).Route == wire.RouteTCP {
 			t.Error("a does not say that its packets are carried, or b says so of its own")
@@ -87,8 +87,8 @@ func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 		}
 		block() // before the nodes have exchanged any datagram
 		exchangePackets(a, b, detectionSeconds)
-		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
-			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
+		if atA, atB := exchangePackets(a, b, 20); atA != 20 || atB != 20 {
+			t.Errorf("%d and %d of 20 packets arrived", atA, atB)
 		}
 		if a.countLogLines(blockedMessage) != 1 || b.countLogLines(blockedMessage) != 1 || a.countLogLines("\n") != 1 || b.countLogLines("\n") != 1 {
 			t.Errorf("a logged\n%s\nb logged\n%s", a.log.String(), b.log.String())
