@@ -71,6 +71,14 @@ func (e *Env) CopyWithHome(dir string) *Env {
 	return &other
 }
 
+// CopyWithStderr is like CopyWithAddr, for another standard error.
+func (e *Env) CopyWithStderr(stderr io.Writer) *Env {
+	other := *e
+	other.Stderr = stderr
+	other.Prompter.Stderr = stderr
+	return &other
+}
+
 // CopyWithTimeout is like CopyWithAddr, for another --timeout.
 func (e *Env) CopyWithTimeout(timeout time.Duration) *Env {
 	other := *e

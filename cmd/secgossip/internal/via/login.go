@@ -52,6 +52,7 @@ var ErrNoLogin = errors.New("ssh cannot log in")
 type Login struct {
 	Destination    string
 	ConnectTimeout time.Duration // zero keeps the setting of ssh
+	IsParallel     bool          // other logins may run at the same time, so neither ssh nor sudo may prompt
 }
 
 // logIn runs a remote command that prints the greeting, and waits for the greeting.
@@ -60,7 +61,7 @@ func logIn(ctx context.Context, login Login, command string, prompter *prompt.Pr
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Destination: login.Destination, connectTimeout: login.ConnectTimeout}
+	h := &Host{Destination: login.Destination, connectTimeout: login.ConnectTimeout, isParallel: login.IsParallel}
 	h.address, h.HasBastion = t.readSettings(ctx)
 	sshCtx, endSSH := context.WithCancel(ctx)
 	h.endSSH = endSSH
@@ -84,7 +85,12 @@ func logIn(ctx context.Context, login Login, command string, prompter *prompt.Pr
 	for _, line := range banner { // a cloud image names the right account here
 		fmt.Fprintf(escapingWriter{prompter.Stderr}, "%.500s\n", line)
 	}
-	return nil, explainLogin(login.Destination, t, h.ssh.ProcessState.ExitCode())
+	err = explainLogin(login.Destination, t, h.ssh.ProcessState.ExitCode())
+	if login.IsParallel && errors.Is(err, ErrNoLogin) {
+		return nil, problem.New(err, "{}. If ssh must ask for a password, a passphrase or a new host key, "+
+			"leave out --parallel", problem.FixOf(err))
+	}
+	return nil, err
 }
 
 // awaitGreeting reports whether the greeting has arrived. If not, it also returns the host's last lines.

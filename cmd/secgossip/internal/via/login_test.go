@@ -131,7 +131,8 @@ func TestPrintedCommandIsNoPromptOfSudo(t *testing.T) {
 func TestSSHGetsTheTimeoutAndForwardsNoCredential(t *testing.T) {
 	installPrograms(t, map[string]string{"ssh": `echo "$@" >&2; exit 255`})
 	var shown strings.Builder
-	_, err := OpenShell(t.Context(), Login{"web", time.Millisecond}, &prompt.Prompter{Stderr: &shown})
+	login := Login{Destination: "web", ConnectTimeout: time.Millisecond}
+	_, err := OpenShell(t.Context(), login, &prompt.Prompter{Stderr: &shown})
 	for _, want := range []string{"-a", "-k", "ConnectTimeout=1"} {
 		if !errors.Is(err, ErrNoLogin) || !slices.Contains(strings.Fields(shown.String()), want) {
 			t.Errorf("got %v and the arguments %s, want a failed login with %s", err, &shown, want)

@@ -61,6 +61,10 @@ func (d *sudoDialog) sendPassword(user string) error {
 		return problem.New(fmt.Errorf("sudo on %s refuses the password of %s", d.name, user),
 			"nothing was changed on {}; repeat the command", d.name)
 	}
+	if d.host.isParallel {
+		return problem.New(fmt.Errorf("sudo on %s asks for the password of %s", d.name, user),
+			"nothing was changed on {}; leave out --parallel, or allow sudo without a password", d.name)
+	}
 	if _, isTerminal := term.TerminalOf(d.prompter.Stdin); !isTerminal {
 		return problem.New(
 			fmt.Errorf("sudo on %s asks for the password of %s, and standard input is no terminal", d.name, user),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,6 +38,9 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
+			if choice.parallel < 1 {
+				return fmt.Errorf("%w: --parallel must be at least 1", session.ErrUsage)
+			}
 			if err := choice.readHosts(args[0]); err != nil {
 				return err
 			}
@@ -52,6 +56,10 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 				order.IsDryRun = true
 				order.Prune = true
 			}
+			choice.isReadOnly = order.IsDryRun
+			if !cmd.Flags().Changed("parallel") {
+				suggestParallel(e, len(choice.hosts))
+			}
 			return applyToHosts(cmd.Context(), e, choice, contents, order)
 		}),
 	}
@@ -59,6 +67,7 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&order.IsCheck, "check", false, "change nothing, and exit with 1 if a host is not up to date")
 	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
+	f.IntVar(&choice.parallel, "parallel", 1, "visit up to `N` hosts at once, without login prompts")
 	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and the folders lack")
 	return cmd
 }
@@ -105,34 +114,58 @@ type appliedView struct {
 	HasAgent    bool     `json:"agent_running"`
 }
 
-// applyToHosts sends the order to one host after the other, each time with the files of that host.
+// applyToHosts sends the order to each host, with the files of that host.
 func applyToHosts(ctx context.Context, e *cli.Env, choice *hostChoice, contents site.Contents, order site.Order) error {
 	view := applyView{IsDryRun: order.IsDryRun, Hosts: []appliedView{}}
 	var outdated []string
 	var err error
-	view.Missing, err = visitHosts(ctx, e, choice, func(host site.Host, login via.Login) error {
-		return e.WithLogin(ctx, login, func(_ context.Context, laptop via.Laptop) error {
-			order.Files = contents.ListFiles(host)
-			got, err := laptop.ApplyFiles(host.Node, order)
-			if err != nil {
-				return err
-			}
-			if got.Mistakes != "" {
-				return problem.New(folderError{fmt.Errorf("on %s: %.8000s", host.Label(), got.Mistakes)},
-					"nothing was changed on {}; correct the folder or the host, and repeat the command", host.Label())
-			}
+	view.Missing, err = visitHosts(ctx, e, choice, func(own *cli.Env, host site.Host, login via.Login) (func(), error) {
+		order := order
+		order.Files = contents.ListFiles(host)
+		node, got, err := applyOnHost(ctx, own, host, login, order)
+		return func() {
 			if order.IsCheck && !got.IsUpToDate() {
 				outdated = append(outdated, host.Label())
 			}
-			view.Hosts = append(view.Hosts, reportApplied(e, host.Label(), string(laptop.Membership.Node), got, order))
-			return nil
-		})
+			view.Hosts = append(view.Hosts, reportApplied(e, host.Label(), node, got, order))
+		}, err
 	})
+	positions := make(map[string]int)
+	for i, host := range choice.hosts {
+		positions[host.Label()] = i
+	}
+	slices.SortStableFunc(outdated, func(a, b string) int { return positions[a] - positions[b] })
+	slices.SortStableFunc(view.Hosts, func(a, b appliedView) int { return positions[a.Host] - positions[b.Host] })
 	hasStopped := err != nil && !errors.Is(err, session.ErrNotReached)
 	if len(outdated) > 0 && !hasStopped {
 		err = newOutdatedError(choice, outdated)
 	}
 	return errors.Join(err, e.PrintJSON(view))
+}
+
+// applyOnHost returns the name and the report of the host.
+func applyOnHost(
+	ctx context.Context, e *cli.Env, host site.Host, login via.Login, order site.Order,
+) (node string, got site.Report, err error) {
+	err = e.WithLogin(ctx, login, func(_ context.Context, laptop via.Laptop) (err error) {
+		got, err = laptop.ApplyFiles(host.Node, order)
+		node = string(laptop.Membership.Node)
+		return err
+	})
+	if err == nil && got.Mistakes != "" {
+		err = problem.New(folderError{fmt.Errorf("on %s: %.8000s", host.Label(), got.Mistakes)},
+			"nothing was changed on {}; correct the folder or the host, and repeat the command", host.Label())
+	}
+	return node, got, err
+}
+
+// maxHostsWithoutTip is the number of hosts above which `apply` mentions --parallel.
+const maxHostsWithoutTip = 10
+
+func suggestParallel(e *cli.Env, hostCount int) {
+	if _, isTerminal := term.TerminalOf(e.Stderr); isTerminal && hostCount > maxHostsWithoutTip {
+		e.Warn("note: visiting {} hosts one at a time. To speed this up, add --parallel 10", hostCount)
+	}
 }
 
 func newOutdatedError(choice *hostChoice, hosts []string) error {

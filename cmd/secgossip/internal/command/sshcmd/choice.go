@@ -19,6 +19,8 @@ import (
 // hostChoice holds the hosts of `apply` or `install`, from --via or from a file of hosts.
 type hostChoice struct {
 	viaLists, nodes []string // flags
+	parallel        int      // maximum number of visits at once; 0 for install
+	isReadOnly      bool     // the visits change nothing
 
 	file  site.HostsFile
 	hosts []site.Host // to visit, in this order
@@ -37,6 +39,8 @@ func addHostFlags(e *cli.Env, cmd *cobra.Command, c *hostChoice, verb string) {
 }
 
 func (c *hostChoice) hasVia() bool { return len(c.viaLists) > 0 }
+
+func (c *hostChoice) isParallel() bool { return c.parallel > 1 }
 
 // readHosts takes the hosts from --via. Without that flag, it reads the file of hosts at path.
 func (c *hostChoice) readHosts(path string) error {

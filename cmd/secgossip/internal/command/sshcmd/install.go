@@ -82,25 +82,25 @@ type installedView struct {
 func installOnHosts(ctx context.Context, e *cli.Env, choice *hostChoice, packages install.Packages) error {
 	view := installView{Hosts: []installedView{}}
 	var err error
-	view.Missing, err = visitHosts(ctx, e, choice, func(host site.Host, login via.Login) error {
-		r, err := installOnHost(ctx, e, host, login, packages)
-		if err != nil {
-			return err
-		}
-		view.Hosts = append(view.Hosts,
-			installedView{host.Label(), r.Outcome, r.Version, r.From, r.Form, r.IsAgentStopped})
-		if r.From != "" {
-			e.PrintText("%s: %s from %s to %s (%s)", host.Label(), r.Outcome, term.SafeText(r.From), r.Version, r.Form)
-		} else {
-			e.PrintText("%s: %s %s (%s)", host.Label(), r.Outcome, r.Version, r.Form)
-		}
-		if r.IsAgentStopped {
-			e.Warn("note: {}: its agent does not run; start it there with {}",
-				host.Label(), problem.OnOther("systemctl start secgossip"))
-		}
-		return nil
+	view.Missing, err = visitHosts(ctx, e, choice, func(own *cli.Env, host site.Host, login via.Login) (func(), error) {
+		r, err := installOnHost(ctx, own, host, login, packages)
+		return func() { view.Hosts = append(view.Hosts, reportInstalled(e, host.Label(), r)) }, err
 	})
 	return errors.Join(err, e.PrintJSON(view))
+}
+
+// reportInstalled prints the text output for one host, and returns the JSON output.
+func reportInstalled(e *cli.Env, host string, r install.Result) installedView {
+	if r.From != "" {
+		e.PrintText("%s: %s from %s to %s (%s)", host, r.Outcome, term.SafeText(r.From), r.Version, r.Form)
+	} else {
+		e.PrintText("%s: %s %s (%s)", host, r.Outcome, r.Version, r.Form)
+	}
+	if r.IsAgentStopped {
+		e.Warn("note: {}: its agent does not run; start it there with {}",
+			host, problem.OnOther("systemctl start secgossip"))
+	}
+	return installedView{host, r.Outcome, r.Version, r.From, r.Form, r.IsAgentStopped}
 }
 
 func installOnHost(

@@ -17,14 +17,18 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// visitFunc logs in to one host, and does the work of a command there.
-type visitFunc func(site.Host, via.Login) error
+// visitFunc logs in to one host, and does the work of a command there. Several calls may run at once, each with its own
+// Env. After a success, the caller runs report, which prints and stores the result. No two reports run at once.
+type visitFunc func(*cli.Env, site.Host, via.Login) (report func(), err error)
 
 // visitHosts calls visit for the hosts of a choice, in their order. It returns the labels of the hosts that are not
 // done. That list is never nil, so that JSON shows [].
 func visitHosts(ctx context.Context, e *cli.Env, c *hostChoice, visit visitFunc) (missing []string, _ error) {
 	if c.hasVia() {
-		return visitUntilFailure(e, c.hosts, visit)
+		return runVisits(e, c, func(e *cli.Env, host site.Host) visitResult {
+			report, err := visit(e, host, via.Login{Destination: host.Login, IsParallel: c.isParallel()})
+			return visitResult{report: report, err: err}
+		})
 	}
 	known, err := fetchRoster(ctx, e)
 	if err != nil {
@@ -35,16 +39,6 @@ func visitHosts(ctx context.Context, e *cli.Env, c *hostChoice, visit visitFunc)
 	return visitMembers(e, c, known, visit)
 }
 
-func visitUntilFailure(e *cli.Env, hosts []site.Host, visit visitFunc) (missing []string, _ error) {
-	for i, host := range hosts {
-		if err := visit(host, via.Login{Destination: host.Login}); err != nil {
-			warnOfUntriedHosts(e, hosts[i+1:])
-			return listLabels(hosts[i:]), err
-		}
-	}
-	return []string{}, nil
-}
-
 // visitMembers visits the lines of a file of hosts. It skips a host that is no member, that ssh cannot reach, or whose
 // policy refuses a package. Any other failure stops the visits.
 func visitMembers(e *cli.Env, c *hostChoice, known roster, visit visitFunc) (missing []string, _ error) {
@@ -52,31 +46,38 @@ func visitMembers(e *cli.Env, c *hostChoice, known roster, visit visitFunc) (mis
 	if len(c.nodes) == 0 {
 		missing = append(missing, reportMembersWithoutLine(e, c.file, known)...)
 	}
-	isAnyDone := false
-	for i, host := range c.hosts {
+	undone, err := runVisits(e, c, func(e *cli.Env, host site.Host) visitResult {
 		login, err := known.chooseLogin(host, e.Timeout)
 		if err != nil {
-			warnOfSkip(e, host.Label(), err)
-			missing = append(missing, host.Label())
-			continue
+			return visitResult{err: err, isSkipped: true}
 		}
-		switch err := visit(host, login); {
-		case err == nil:
-			isAnyDone = true
-		case session.IsAnyOf(err, via.ErrNoLogin, install.ErrPolicy):
-			warnOfSkip(e, host.Label(), err)
-			missing = append(missing, host.Label())
-		default:
-			warnOfUntriedHosts(e, c.hosts[i+1:])
-			return append(missing, listLabels(c.hosts[i:])...), newStopError(host, err)
-		}
+		login.IsParallel = c.isParallel()
+		return visitMember(e, host, login, visit)
+	})
+	missing = append(missing, undone...)
+	if err != nil {
+		return missing, err
 	}
-	if !isAnyDone {
+	if len(undone) == len(c.hosts) {
 		return missing, problem.New(errors.New("all hosts were skipped"),
 			"fix the causes above, and repeat the command")
 	}
 	return missing, session.SilentNodesError(lists.Convert(missing, term.SafeText),
 		"the other hosts are done. Fix the causes above, and repeat the command")
+}
+
+func visitMember(e *cli.Env, host site.Host, login via.Login, visit visitFunc) visitResult {
+	report, err := visit(e, host, login)
+	switch {
+	case err == nil:
+		return visitResult{report: report}
+	case !session.IsAnyOf(err, via.ErrNoLogin, install.ErrPolicy):
+		return visitResult{err: newStopError(host, err)}
+	case login.ConnectTimeout > 0 && errors.Is(err, via.ErrNoLogin):
+		err = problem.New(err, "{}. This member is not alive, so ssh waits only {}. Raise --timeout for a "+
+			"slow jump host", session.HintOf(err), login.ConnectTimeout)
+	}
+	return visitResult{err: err, isSkipped: true}
 }
 
 // newStopError returns the error for the failure of a line. Its exit code is never ExitSilent, because that code

@@ -53,9 +53,9 @@ func TestFileOfHostsLogsInOnlyToMembersAndNamesEachSkip(t *testing.T) {
 		var out strings.Builder
 		var visits []string
 		e := &cli.Env{Stderr: &out, Timeout: 7 * time.Second}
-		missing, err := visitMembers(e, &choice, known, func(h site.Host, login via.Login) error {
+		missing, err := visitMembers(e, &choice, known, func(_ *cli.Env, h site.Host, login via.Login) (func(), error) {
 			visits = append(visits, fmt.Sprintf("%s:%s", h.Node, login.ConnectTimeout))
-			return results[login.Destination]
+			return func() {}, results[login.Destination]
 		})
 		code := session.ExitDone
 		if err != nil {

@@ -1,0 +1,136 @@
+package sshcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+)
+
+// visitResult is the result of the visit to one host.
+type visitResult struct {
+	report    func() // set after a success
+	err       error
+	isSkipped bool // err does not stop the command
+}
+
+// startedVisit is a visit that runs or has finished.
+type startedVisit struct {
+	visitResult
+	host     site.Host
+	messages heldMessages // from ssh and the host, if other visits may run at the same time
+}
+
+// schedule starts the visits to the hosts of a choice, and prints their results.
+type schedule struct {
+	e      *cli.Env
+	choice *hostChoice
+
+	visits       []*startedVisit // in the order of the hosts
+	finished     chan *startedVisit
+	runningCount int
+	doneCount    int
+	hasFailed    bool
+	isProven     map[string]bool // by joinFolders; a host with these folders has succeeded
+}
+
+// runVisits starts the visits in the order of the hosts, until a visit fails. It returns the labels of the hosts that
+// are not done, and the first failure in that order.
+func runVisits(e *cli.Env, c *hostChoice, visit func(*cli.Env, site.Host) visitResult) (missing []string, _ error) {
+	s := &schedule{e: e, choice: c, finished: make(chan *startedVisit, len(c.hosts)), isProven: make(map[string]bool)}
+	for _, host := range c.hosts {
+		// A mistake in the folders must reach only one host, so their first host goes alone.
+		maxOthers := 0
+		if c.isParallel() && (c.isReadOnly || s.isProven[joinFolders(host)]) {
+			maxOthers = c.parallel - 1
+		}
+		s.awaitVisits(maxOthers)
+		if s.hasFailed {
+			break
+		}
+		s.startVisit(host, visit)
+		s.awaitVisits(maxOthers)
+	}
+	s.awaitVisits(0)
+	return s.summarizeVisits()
+}
+
+func joinFolders(host site.Host) string {
+	return strings.Join(slices.Sorted(slices.Values(host.Folders)), "\x00")
+}
+
+func (s *schedule) startVisit(host site.Host, visit func(*cli.Env, site.Host) visitResult) {
+	v, e := &startedVisit{host: host}, s.e
+	if s.choice.isParallel() {
+		e = e.CopyWithStderr(&v.messages)
+	}
+	s.visits = append(s.visits, v)
+	s.runningCount++
+	go func() {
+		v.visitResult = visit(e, host)
+		s.finished <- v
+	}()
+}
+
+// awaitVisits waits until at most limit visits run. It prints the result of each visit that has finished.
+func (s *schedule) awaitVisits(limit int) {
+	for s.runningCount > limit || len(s.finished) > 0 {
+		v := <-s.finished
+		s.runningCount--
+		for line := range strings.Lines(string(v.messages)) {
+			fmt.Fprintf(s.e.Stderr, "%s | %s\n", v.host.Label(), strings.TrimSuffix(line, "\n"))
+		}
+		switch {
+		case v.isSkipped:
+			warnOfSkip(s.e, v.host.Label(), v.err)
+		case v.err != nil:
+			s.hasFailed = true
+		default:
+			v.report()
+			s.isProven[joinFolders(v.host)] = true
+			s.doneCount++
+			s.showProgress()
+		}
+	}
+}
+
+func (s *schedule) showProgress() {
+	if _, isTerminal := term.TerminalOf(s.e.Stderr); isTerminal && len(s.choice.hosts) > 1 {
+		fmt.Fprintf(s.e.Stderr, "(%d of %d hosts done)\n", s.doneCount, len(s.choice.hosts))
+	}
+}
+
+// summarizeVisits returns the results of runVisits. It prints the further failures, and the hosts without a visit.
+func (s *schedule) summarizeVisits() (missing []string, failure error) {
+	missing = []string{}
+	for _, v := range s.visits {
+		if v.err == nil {
+			continue
+		}
+		missing = append(missing, v.host.Label())
+		switch {
+		case v.isSkipped:
+		case failure == nil:
+			failure = v.err
+		default:
+			s.e.Warn("{}: failed too: {}", v.host.Label(), term.SafeText(v.err.Error()))
+		}
+	}
+	untried := s.choice.hosts[len(s.visits):]
+	warnOfUntriedHosts(s.e, untried)
+	return append(missing, listLabels(untried)...), failure
+}
+
+// maxHeldMessages limits the bytes that a host can make the laptop store.
+const maxHeldMessages = 64 << 10
+
+// heldMessages is a writer that keeps its first maxHeldMessages bytes.
+type heldMessages []byte
+
+func (m *heldMessages) Write(text []byte) (int, error) {
+	*m = append(*m, text[:min(len(text), maxHeldMessages-len(*m))]...)
+	return len(text), nil
+}

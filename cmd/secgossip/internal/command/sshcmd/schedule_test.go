@@ -1,0 +1,62 @@
+package sshcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+)
+
+func TestScheduleKeepsItsRules(t *testing.T) {
+	// Each host is written as NAME:FOLDER:SECONDS:RESULT, and each start as NAME@SECOND.
+	for name, test := range map[string]struct {
+		parallel                        int
+		isReadOnly                      bool
+		hosts, starts, missing, failure string
+	}{
+		"serial":              {1, true, "a:x:1:ok b:x:1:ok c:x:1:ok", "a@0 b@1 c@2", "", ""},
+		"a free slot is used": {2, false, "a:x:1:ok b:x:9:ok c:x:1:ok d:x:1:ok", "a@0 b@1 c@1 d@2", "", ""},
+		"new folders go alone": {3, false, "a:x:1:ok b:x:1:ok c:y:1:ok d:x:1:ok e:y:1:ok",
+			"a@0 b@1 c@2 d@3 e@3", "", ""},
+		"a check never waits":  {3, true, "a:x:1:ok b:y:1:ok c:x:1:ok", "a@0 b@0 c@0", "", ""},
+		"a skip is no proof":   {3, false, "a:x:1:skip b:x:1:ok c:x:1:ok d:x:1:ok", "a@0 b@1 c@2 d@2", "a", ""},
+		"a mistake":            {3, false, "a:x:1:fail b:x:1:ok", "a@0", "a b", "a"},
+		"running hosts finish": {3, true, "a:x:5:fail b:x:1:fail c:x:3:ok d:x:1:ok", "a@0 b@0 c@0", "a b d", "a"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			choice := &hostChoice{parallel: test.parallel, isReadOnly: test.isReadOnly}
+			for text := range strings.FieldsSeq(test.hosts) {
+				fields := strings.Split(text, ":")
+				choice.hosts = append(choice.hosts, site.Host{Login: fields[0], Folders: fields[1:2], Place: text})
+			}
+			var mu sync.Mutex
+			var starts []string
+			begin := time.Now()
+			missing, err := runVisits(&cli.Env{Stderr: io.Discard}, choice, func(_ *cli.Env, h site.Host) visitResult {
+				mu.Lock()
+				starts = append(starts, fmt.Sprintf("%s@%.0f", h.Login, time.Since(begin).Seconds()))
+				mu.Unlock()
+				fields := strings.Split(h.Place, ":")
+				time.Sleep(time.Duration(fields[2][0]-'0') * time.Second)
+				if fields[3] == "ok" {
+					return visitResult{report: func() {}}
+				}
+				return visitResult{err: errors.New(h.Login), isSkipped: fields[3] == "skip"}
+			})
+			slices.Sort(starts)
+			got := []string{strings.Join(starts, " "), strings.Join(missing, " "), fmt.Sprint(err)}
+			if want := []string{test.starts, test.missing, cmp.Or(test.failure, "<nil>")}; !slices.Equal(got, want) {
+				t.Errorf("%s: got the starts, missing hosts and failure %q, want %q", name, got, want)
+			}
+		})
+	}
+}
