@@ -60,7 +60,7 @@ func (c Config) checkActionsNotWritable(s Spec) error {
 // checkActionPrograms applies the checks for a handler's program to each program that a command line names by path.
 // The operator must protect all other programs that the line runs.
 func checkActionPrograms(line string) error {
-	programs, err := parseCommandPrograms(line)
+	programs, err := parseActionPrograms(line)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func adviseMove(program string, err error) error {
 //
 // Threat L14: the shell follows these paths after the check, so each of their links and folders must be safe.
 func findProgramsAsWritten(line string) (paths []string) {
-	programs, _ := parseCommandPrograms(line) // checkActionPrograms reports the error
+	programs, _ := parseActionPrograms(line) // checkActionPrograms reports the error
 	for _, p := range programs {
 		if filepath.IsAbs(p.path) && !p.mayBeData {
 			paths = append(paths, p.path)
@@ -121,7 +121,7 @@ func findProgramsAsWritten(line string) (paths []string) {
 // resolved.
 func findAbsoluteExecutables(line string) (programs []string) {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
-	known, _ := parseCommandPrograms(line) // checkActionPrograms reports the error
+	known, _ := parseActionPrograms(line) // checkActionPrograms reports the error
 	for _, p := range known {
 		words = append(words, p.path)
 	}

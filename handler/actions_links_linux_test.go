@@ -36,6 +36,20 @@ func TestActionThroughALinkOfAHandlerIsRefused(t *testing.T) {
 		"timeout 5 cp APP/current/migrate /x": true,
 		"flock APP/lock true; find APP/old":   true,
 		"awk 1 APP/data; cat APP/missing":     true,
+
+		"cd -P APP/current && ./migrate":                     false,
+		"cd -- APP/current && ./migrate":                     false,
+		"env -C APP/current ./migrate":                       false,
+		"cd APP/current; (cd /); ./migrate":                  false,
+		"cd APP/current; v=$(cd /); ./migrate":               false,
+		"flock /lock -c 'APP/current/migrate up'":            false,
+		"sh -ce 'APP/current/migrate up'":                    false,
+		"sudo -u sync APP/current/migrate":                   false,
+		"cd -P FIXED/current && ./migrate":                   true,
+		"env -C APP FIXED/current/migrate":                   true,
+		"cd FIXED/current; (cd APP); ./migrate":              true,
+		"flock APP/lock -c 'FIXED/current/migrate APP/data'": true,
+		"sh -ce 'cat APP/data'":                              true,
 	} {
 		spec := Spec{Settings: Settings{
 			Actions: map[string]string{"start": paths.Replace(line)}, Writable: []string{app},

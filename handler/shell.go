@@ -37,13 +37,19 @@ type commandLineParser struct {
 	variables map[string]string // variables whose values are known from earlier assignments
 	folder    string            // directory after cd; empty for the run's working directory
 	depth     int               // nesting depth of sh -c, eval and trap
+	isAction  bool              // the line runs unconfined, so the parser also follows options and subshells
 }
 
 // parseCommandPrograms returns the programs that a command line names by path. It returns an error if the line is too
 // long or cannot be parsed.
-func parseCommandPrograms(line string) ([]program, error) {
+func parseCommandPrograms(line string) ([]program, error) { return parsePrograms(line, false) }
+
+// parseActionPrograms is like parseCommandPrograms, but recognizes more spellings.
+func parseActionPrograms(line string) ([]program, error) { return parsePrograms(line, true) }
+
+func parsePrograms(line string, isAction bool) ([]program, error) {
 	// Both variables name the run's temporary folder, which is empty when the line begins.
-	l := &commandLineParser{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}}
+	l := &commandLineParser{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}, isAction: isAction}
 	if err := l.parseLine(line); err != nil {
 		return nil, err
 	}
@@ -66,8 +72,21 @@ func (p *commandLineParser) parseLine(line string) error {
 	if len(file.Stmts) > 0 && p.depth == 0 {
 		first = firstCall(file.Stmts[0])
 	}
-	syntax.Walk(file, func(node syntax.Node) bool {
+	p.addCommandsOf(file, first)
+	return nil
+}
+
+// addCommandsOf records the programs of all commands below top. first is the command that the line begins with.
+func (p *commandLineParser) addCommandsOf(top syntax.Node, first *syntax.CallExpr) {
+	syntax.Walk(top, func(node syntax.Node) bool {
 		switch node := node.(type) {
+		case *syntax.Subshell, *syntax.CmdSubst:
+			if p.isAction && node != top {
+				folder := p.folder
+				p.addCommandsOf(node, first)
+				p.folder = folder // a cd ends with its subshell
+				return false
+			}
 		case *syntax.CallExpr:
 			p.addCommand(node, node == first)
 		case *syntax.ForClause:
@@ -75,7 +94,6 @@ func (p *commandLineParser) parseLine(line string) error {
 		}
 		return true
 	})
-	return nil
 }
 
 // firstCall returns the command that a statement begins with.
@@ -113,6 +131,12 @@ func (p *commandLineParser) addCommand(call *syntax.CallExpr, first bool) {
 			return // the program's name is only known at run time
 		}
 		words = append(words, found...)
+	}
+	if len(words) == 0 {
+		return // an empty variable runs no program
+	}
+	if p.isAction && words[0] == "cd" {
+		words = slices.DeleteFunc(words, isOption)
 	}
 	if len(words) > 1 && words[0] == "cd" {
 		p.folder = filepath.Clean(p.absolutePath(words[1])) // cd removes ".." before it follows links
@@ -162,13 +186,23 @@ func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
 	if !reads && !slices.Contains(wrappers, name) {
 		return
 	}
+	if p.isAction && name != "command" {
+		defer func(folder string) { p.folder = folder }(p.folder) // a child process has its own directory
+	}
 	for i, word := range words[1:] {
-		isOption := strings.HasPrefix(word, "-") && len(word) > 1
 		switch {
-		case isOption && strings.HasSuffix(word, "c") && slices.Contains(shells, name) && i+2 < len(words):
+		case p.isAction && isCommandOption(name, word):
+			if rest := slices.DeleteFunc(slices.Clone(words[i+2:]), isOption); len(rest) > 0 {
+				p.readNested(rest[0])
+			}
+			return
+		case p.isAction && name == "env" && (words[i] == "-C" || strings.HasPrefix(word, "--chdir=")):
+			p.folder = p.absolutePath(strings.TrimPrefix(word, "--chdir="))
+		case p.isAction && (name == "sudo" || name == "runuser") && words[i] == "-u": // a user such as git
+		case isOption(word) && strings.HasSuffix(word, "c") && slices.Contains(shells, name) && i+2 < len(words):
 			p.readNested(words[i+2])
 			return
-		case isOption, strings.Contains(word, "=") && name == "env":
+		case isOption(word), strings.Contains(word, "=") && name == "env":
 		case !reads && (isFile(p.absolutePath(word), true) || isOnPath(word)):
 			p.addPrograms(words[i+1:], false, name == "exec" || name == "command" || name == "env")
 			return
@@ -181,6 +215,14 @@ func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
 			return
 		}
 	}
+}
+
+func isOption(word string) bool { return strings.HasPrefix(word, "-") && len(word) > 1 }
+
+// isCommandOption reports whether word makes the named program run a later argument as a command line.
+func isCommandOption(name, word string) bool {
+	hasLetter := isOption(word) && word[1] != '-' && strings.ContainsRune(word, 'c')
+	return (hasLetter || word == "--command") && (name == "flock" || slices.Contains(shells, name))
 }
 
 // readNested parses a command line that is an argument of sh -c, eval or trap.

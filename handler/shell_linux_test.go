@@ -48,6 +48,7 @@ func TestProgramOfACommandLineIsCheckedHoweverItIsWritten(t *testing.T) {
 	for _, line := range []string{
 		"DIR/fine x", "cat DIR/loose", "cp DIR/loose /srv/x", "python3 DIR/fine DIR/data", "sh -c 'DIR/fine DIR/data'", "uname", "[ -x /no/such ] && /no/such", "true; /no/such",
 		"$X/loose", "for f in DIR/data; do cat $f; done", "cat > $HOME/x && sh $HOME/x", "flock DIR/data DIR/fine", "a=(1 2); echo ${a[0]}", "echo DIR/loose", "timeout 5 cat", "cd $HOME && ./x",
+		`HOOK=""; $HOOK; uname`,
 	} {
 		if err := (Spec{Program: place(line), Shell: true}).checkCommand(); err != nil {
 			t.Errorf("%q: got %v, want no error", line, err)
