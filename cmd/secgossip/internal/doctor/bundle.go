@@ -140,11 +140,16 @@ var (
 	jsonOutputPattern = pattern.New(`"(stdout|stderr|notes|program)":"(\\.|[^"\\])*"`)
 )
 
-// AddLog adds the lines of an agent's log, without handler output.
+// titlePattern matches the title FILTERS=COMMAND of a handler without a name. It also matches the rest of the line,
+// because a sentence does not mark the end of the command.
+var titlePattern = pattern.New(`(handler[ =:"\\]+(\*|user|query|set|epoch|member-[a-z]+)([:,][^\s="]*)?=).*`)
+
+// AddLog adds the lines of an agent's log, without the output and the command lines of handlers.
 func (b *Bundle) AddLog(text string) {
 	for line := range strings.Lines(text) {
 		line = jsonOutputPattern().ReplaceAllString(strings.TrimRight(line, "\n"), `"$1":"`+redactedText+`"`)
-		b.Log = append(b.Log, textOutputPattern().ReplaceAllString(line, " $1="+redactedText))
+		line = textOutputPattern().ReplaceAllString(line, " $1="+redactedText)
+		b.Log = append(b.Log, titlePattern().ReplaceAllString(line, "${1}"+redactedText))
 	}
 }
 

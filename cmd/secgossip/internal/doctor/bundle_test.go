@@ -39,3 +39,19 @@ level=INFO msg=joined answered=2
 		}
 	}
 }
+
+// The log outlives the settings, so Hide cannot know the words of a former handler.
+func TestBundleOmitsCommandLinesOfFormerHandlers(t *testing.T) {
+	b := new(Bundle)
+	b.AddLog(`msg="handler removed" handler="user:notify,member-failed=curl -u ops:planted1"
+msg="problem solved" problem="handler *=curl -u ops:planted2 failed for user:notify"
+{"msg":"handler added","handler":"user:notify=curl -u ops:planted3"}
+msg="handler is degraded" handler=0 reason="handler \"query=curl -u ops:planted4\": no such user"
+msg="handler failed" handler=1 event=user:greet user=nobody exit=3
+msg="handler handlers/greet failed for user:greet (exit code 3)"
+`)
+	got := strings.Join(b.Log, "\n")
+	if strings.Contains(got, "planted") || !strings.Contains(got, "exit=3") || !strings.Contains(got, "(exit code 3)") {
+		t.Errorf("got %s, want both exit codes and no command line", got)
+	}
+}
