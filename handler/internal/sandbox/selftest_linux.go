@@ -132,19 +132,25 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 // emptyInput is the Run.Input of a self-test. selfTestOnce sets the plan as standard input later.
 func emptyInput(_, _ string) (env []string, stdin []byte, err error) { return nil, nil, nil }
 
-// makeOutsideFolder creates a world-writable folder with one file. A confined program must not be able to
-// write there.
+// makeOutsideFolder creates a folder with one file, whose modes let the program write. A confined program must not be
+// able to write there.
 func (s *scratch) makeOutsideFolder() (string, error) {
 	path := filepath.Join(s.top, "outside")
 	if err := os.Mkdir(path, 0o700); err != nil {
 		return "", err
 	}
+	if s.account.isOtherUser {
+		if err := os.Lchown(path, -1, s.account.gid); err != nil {
+			return "", err
+		}
+	}
 	return path, fillAndShareFolder(path)
 }
 
-// fillAndShareFolder creates a file in a private folder, and lets every user write to both.
+// fillAndShareFolder creates a file in a private folder, and lets the folder's group write to both. Other users
+// could fail the self-test with a link to /dev/null.
 //
-// Threat L07: the folder's mode changes last. From then on, any user can replace the file with a link.
+// Threat L07: the folder's mode changes last. From then on, the group can replace the file with a link.
 func fillAndShareFolder(path string) error {
 	file := filepath.Join(path, "file")
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
@@ -154,7 +160,7 @@ func fillAndShareFolder(path string) error {
 	if err := os.Chmod(file, 0o666); err != nil {
 		return err
 	}
-	return os.Chmod(path, 0o777)
+	return os.Chmod(path, 0o770)
 }
 
 // groupsInNamespace returns the supplementary groups as they appear in a user namespace that maps only gid.

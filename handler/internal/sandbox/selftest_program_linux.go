@@ -29,7 +29,7 @@ const (
 type selfTestPlan struct {
 	Agent          int    // pid of the agent
 	PIDs           string // id of the agent's PID namespace
-	OutsideDir     string // world-writable folder that contains a world-writable file
+	OutsideDir     string // folder with one file; their modes let the program write
 	PrivatePaths   []string
 	Restrict       bool   // reading is restricted, and OutsideDir must be unreadable
 	Port           int    // loopback TCP port on which the agent listens, or 0
