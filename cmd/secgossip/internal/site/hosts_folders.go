@@ -2,6 +2,7 @@ package site
 
 import (
 	"fmt"
+	"slices"
 )
 
 // Contents holds the files of several folders, by the path of the folder.
@@ -27,6 +28,15 @@ func (f HostsFile) ReadFolders() (_ Contents, notes []string, _ error) {
 		}
 		if err := contents.checkHost(h); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
+		}
+		overrides, err := checkOverrides(contents.ListFiles(h))
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
+		}
+		for _, note := range overrides {
+			if !slices.Contains(notes, note) { // many hosts have the same folders
+				notes = append(notes, note)
+			}
 		}
 	}
 	return contents, append(notes, contents.describeUnevenSigners(f.Hosts)...), nil

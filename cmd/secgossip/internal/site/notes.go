@@ -31,6 +31,10 @@ func listFileNotes(files []File) (notes []string) {
 			notes = append(notes,
 				fmt.Sprintf("agents ignore %q, because its name does not end with .yaml, .yml or .json", f.Name))
 		}
+		for _, name := range f.readOutline().Unfiltered {
+			notes = append(notes, fmt.Sprintf("the handler %q in %q runs for every event, query and key rotation; "+
+				"add on: %q, or on: \"*\" if you intend that", name, f.Name, "user:"+name))
+		}
 		if f.isLibrary(files) {
 			notes = append(notes, fmt.Sprintf("no handler can read %q, because the sandbox hides the agent's home; "+
 				"put its content into the handler, or install it outside the home", f.Name))
