@@ -25,7 +25,8 @@ var knownRefusals = []struct {
 	},
 	{
 		pattern.New(`detected dubious ownership|unsafe repository`),
-		"refused: a repository of another user; to use it, set user to its owner. Only if root owns it, give it to the handler's user with `chown -R`",
+		"refused: a repository of another user; to use it, set user to its owner. Only if root owns it, give it to the handler's user with `chown -R`. " +
+			"If a web server reads its files, begin the script with `umask 022`",
 	},
 	{
 		pattern.New(`(?s)_multiprocessing\.SemLock\(.{0,200}\[Errno (?:13|30)\]|lack of access to /dev/shm`),

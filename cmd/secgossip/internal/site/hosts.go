@@ -89,7 +89,8 @@ func parseHostsFile(name string, content []byte, checkLogin func(string) error) 
 		case words[1] == noLogin:
 			err = f.addPattern(words[0])
 		case checkLogin(words[1]) != nil:
-			err = fmt.Errorf("%.80q is no login; want [USER@]HOST or [USER@]HOST:PORT", words[1])
+			err = fmt.Errorf("%.80q is no login; want [USER@]HOST, [USER@]HOST:PORT or an alias from ~/.ssh/config",
+				words[1])
 		default:
 			err = f.addHost(place, filepath.Dir(name), words)
 		}

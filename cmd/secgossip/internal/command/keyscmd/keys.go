@@ -112,6 +112,7 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 	progress := term.NewProgress(e.Stderr, time.Now())
 	_, isTerminal := term.TerminalOf(e.Stdout)
 	var summary *secgossipv1.RotationSummary
+	hasProgress := false
 	for summary == nil {
 		message, err := stream.Receive()
 		if errors.Is(err, io.EOF) {
@@ -122,9 +123,15 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 				"if a rotation is under way, wait for it. "+
 					"Otherwise call a keeper with a correct clock, with --rpc-addr")
 		}
+		isLate := errors.Is(err, context.DeadlineExceeded) || connect.CodeOf(err) == connect.CodeDeadlineExceeded
+		if hasProgress && isLate {
+			return problem.New(fmt.Errorf("%w: the rotation has not ended within %s", session.ErrNotReached, e.Timeout),
+				"it continues without this command; {} shows the key of each host", problem.Here("secgossip keys status"))
+		}
 		if err != nil {
 			return err
 		}
+		hasProgress = true
 		for _, p := range message.GetProgress() {
 			state := term.SafeText(p.GetState())
 			if p.GetState() == "removed" &&
