@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/runs/capture"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -42,7 +42,7 @@ func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 	fixture.SkipIfShort(t)
 	p := newScriptProvider(t, "yes", Settings{Timeout: time.Second})
 	got := p.Run(t.Context(), "web-1", nil)
-	if !errors.Is(got.Err, ErrTimeout) || len(got.Stdout.Bytes()) > 2*sandbox.KeptOutputSize {
+	if !errors.Is(got.Err, ErrTimeout) || len(got.Stdout.Bytes()) > 2*capture.KeptSize {
 		t.Errorf("got %v with %d bytes, want %v", got.Err, len(got.Stdout.Bytes()), ErrTimeout)
 	}
 	// A canceled context also ends a provider.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
@@ -23,7 +23,7 @@ func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
 		t.Errorf("got an answer of %d bytes for %q, found %v", len(got.Output), got.QueryID, got.Found)
 	}
 	receive(t, results)
-	if history := r.History(); len(history) != 1 || history[0].answer != nil || len(history[0].Stdout.Bytes()) != 2*sandbox.KeptOutputSize {
+	if history := r.History(); len(history) != 1 || history[0].answer != nil || len(history[0].Stdout.Bytes()) != 2*capture.KeptSize {
 		t.Error("the history keeps 64 KiB and no answer")
 	}
 }

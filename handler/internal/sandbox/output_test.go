@@ -2,56 +2,14 @@ package sandbox
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
-func TestOutputKeepsBothEnds(t *testing.T) {
-	for _, size := range []int{0, 1, KeptOutputSize - 1, KeptOutputSize, KeptOutputSize + 1, 2*KeptOutputSize - 1, 2 * KeptOutputSize, 2*KeptOutputSize + 1, 3*KeptOutputSize + 7, 10 * KeptOutputSize} {
-		for _, step := range []int{1, 7, 4096, KeptOutputSize, 5 * KeptOutputSize} {
-			if step == 1 && size > 3*KeptOutputSize {
-				continue // slow, and covers nothing new
-			}
-			written := make([]byte, size)
-			for i := range written {
-				written[i] = byte(i ^ i>>8)
-			}
-			var c outputCollector
-			for rest := written; len(rest) > 0; {
-				n := min(step, len(rest))
-				if got, err := c.Write(rest[:n]); got != n || err != nil {
-					t.Fatalf("Write = %d, %v, want %d", got, err, n)
-				}
-				rest = rest[n:]
-			}
-			out := c.collectOutput()
-			wantHead := written[:min(size, KeptOutputSize)]
-			wantTail := written[max(len(wantHead), size-KeptOutputSize):]
-			if !bytes.Equal(out.Head, wantHead) || !bytes.Equal(out.Tail, wantTail) {
-				t.Errorf("%d bytes in steps of %d: head of %d and tail of %d bytes are not the two ends", size, step, len(out.Head), len(out.Tail))
-			}
-			if got, want := out.Omitted, int64(size-len(wantHead)-len(wantTail)); got != want {
-				t.Errorf("%d bytes in steps of %d: omitted %d, want %d", size, step, got, want)
-			}
-			if cap(c.tail) > 4*KeptOutputSize {
-				t.Errorf("%d bytes in steps of %d: the tail holds %d bytes of memory", size, step, cap(c.tail))
-			}
-		}
-	}
-}
-
-func TestTruncatedOutputIsMarked(t *testing.T) {
-	if got := (Output{Head: []byte("ab"), Tail: []byte("cd")}).String(); got != "abcd" {
-		t.Errorf("whole output prints as %q", got)
-	}
-	if got := (Output{Head: []byte("ab"), Tail: []byte("cd"), Omitted: 5}).String(); !strings.Contains(got, "5 bytes omitted") {
-		t.Errorf("cut output prints as %q", got)
-	}
-}
-
 func TestLoggedOutputIsShortAndEscaped(t *testing.T) {
-	long := Output{Head: bytes.Repeat([]byte("x"), KeptOutputSize), Tail: bytes.Repeat([]byte("\x1b[2J\n"), 1000)}
+	long := Output{Head: bytes.Repeat([]byte("x"), capture.KeptSize), Tail: bytes.Repeat([]byte("\x1b[2J\n"), 1000)}
 	got := Excerpt(long)
 	if strings.ContainsAny(got, "\x1b\n") {
 		t.Errorf("control characters in %q", got)
@@ -61,30 +19,5 @@ func TestLoggedOutputIsShortAndEscaped(t *testing.T) {
 	}
 	if got := Excerpt(Output{Head: []byte("a\nb")}); got != `"a\nb"` {
 		t.Errorf("short output is logged as %s", got)
-	}
-}
-
-func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
-	const most = 1 << 20
-	for _, test := range []struct {
-		size int
-		kept bool
-	}{{0, false}, {1, true}, {KeptOutputSize * 3, true}, {most, true}, {most + 1, false}} {
-		c := outputCollector{maxWhole: most}
-		text := bytes.Repeat([]byte("x"), test.size)
-		for part := range slices.Chunk(text, 5000) {
-			c.Write(part)
-		}
-		if got := bytes.Equal(c.wholeOutput, text) && c.wholeOutput != nil; got != test.kept {
-			t.Errorf("%d bytes: %d are kept", test.size, len(c.wholeOutput))
-		}
-		if out := c.collectOutput(); len(out.Bytes())+int(out.Omitted) != test.size || len(out.Bytes()) > 2*KeptOutputSize {
-			t.Errorf("%d bytes: %d for the history, %d omitted", test.size, len(out.Bytes()), out.Omitted)
-		}
-	}
-	var c outputCollector
-	c.Write([]byte("x"))
-	if c.wholeOutput != nil {
-		t.Error("the whole output is kept although maxWhole is 0")
 	}
 }

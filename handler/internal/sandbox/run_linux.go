@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 const (
@@ -128,9 +130,9 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 		_, sendErr = pipes.control.agentEnd.Write([]byte{0}) // ends awaitStart in the shim
 	}
 
-	stdout, stderr := outputCollector{maxWhole: s.run.MaxStdout}, outputCollector{}
+	stdout, stderr := capture.Collector{MaxWhole: s.run.MaxStdout}, capture.Collector{}
 	if s.run.Watch != nil {
-		s.run.Watch(func() (Output, Output) { return stdout.collectOutput(), stderr.collectOutput() })
+		s.run.Watch(func() (Output, Output) { return stdout.Output(), stderr.Output() })
 	}
 	var copies sync.WaitGroup
 	// Copy errors do not fail the run. A program need not read its input, and its exit code shows whether its
@@ -173,8 +175,8 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.collectOutput(), Stderr: stderr.collectOutput(),
-		WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
+		ExitCode: -1, Stdout: stdout.Output(), Stderr: stderr.Output(),
+		WholeStdout: stdout.Whole(), Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
 	}
 	result.readExit(ctx, status, state)
 	if terminated != nil {

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 func TestELFProgramRunsUnderItsOwnName(t *testing.T) {
@@ -33,11 +35,11 @@ func TestEndlessOutputIsCutAndDoesNotStopTheHandler(t *testing.T) {
 	if !r.HasSucceeded() {
 		t.Fatalf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
-	if got := len(r.Stdout.Bytes()); got != 2*KeptOutputSize || r.Stdout.Omitted != 3000004-2*KeptOutputSize {
+	if got := len(r.Stdout.Bytes()); got != 2*capture.KeptSize || r.Stdout.Omitted != 3000004-2*capture.KeptSize {
 		t.Errorf("kept %d bytes and omitted %d", got, r.Stdout.Omitted)
 	}
 	if !bytes.HasSuffix(r.Stdout.Tail, []byte("end\n")) || r.Stderr.String() != "err\n" {
-		t.Errorf("the end is %q, stderr %q", r.Stdout.Tail[KeptOutputSize-10:], r.Stderr)
+		t.Errorf("the end is %q, stderr %q", r.Stdout.Tail[capture.KeptSize-10:], r.Stderr)
 	}
 }
 
