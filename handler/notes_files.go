@@ -25,7 +25,7 @@ var knownRefusals = []struct {
 	},
 	{
 		pattern.New(`detected dubious ownership|unsafe repository`),
-		"refused: a repository of another user; to use it, set user to its owner. Only if root owns it, give it to the handler's user with `chown -R`. " +
+		"refused: a repository of another user; to use it, set user to its owner. If root owns it, use an action. " +
 			"If a web server reads its files, begin the script with `umask 022`",
 	},
 	{
@@ -106,7 +106,7 @@ func replacementNotes(stderr Output, writable []string) (notes []string) {
 		}
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			notes = append(notes, fmt.Sprintf("only the file %q is writable; to replace it, as sed -i and mv do, "+
-				"name its folder in writable (handler-writable), and make the handler's user its owner", path))
+				"name its folder in writable (handler-writable), which must be a folder of the handler's own", path))
 		}
 	}
 	return notes

@@ -129,7 +129,9 @@ func TestProgramThatOthersCanChangeIsRefused(t *testing.T) {
 func TestProgramOfAnotherUserIsRefused(t *testing.T) {
 	needRoot(t)
 	const stranger, agent = 54321, 54322
-	for _, owned := range []string{"dir", "dir/handler.sh", "links", "links/handler", "sticky/theirs"} {
+	for _, owned := range []string{
+		"dir", "dir/handler.sh", "links", "links/handler", "sticky/theirs", "handlers/theirs",
+	} {
 		t.Run(strings.ReplaceAll(owned, "/", "_"), func(t *testing.T) {
 			top := folder(t)
 			mkdir(t, filepath.Join(top, "dir"), 0o755)
@@ -143,14 +145,20 @@ func TestProgramOfAnotherUserIsRefused(t *testing.T) {
 			if strings.HasPrefix(owned, "sticky") {
 				path = theirs
 			}
+			isOfAgent := strings.HasPrefix(owned, "handlers")
+			if isOfAgent {
+				mkdir(t, filepath.Join(top, "handlers"), 0o755)
+				path = write(t, filepath.Join(top, owned), "#!/bin/sh\n", 0o755)
+			}
 			if err := os.Lchown(filepath.Join(top, owned), stranger, -1); err != nil {
 				t.Fatal(err)
 			}
 			for _, uid := range []int{0, agent} {
 				err := Check(path, uid)
 				unsafe, ok := errors.AsType[*UnsafeError](err)
-				if !ok || unsafe.Part != filepath.Join(top, owned) || !strings.HasPrefix(unsafe.Fix, "chown -h ") {
-					t.Errorf("agent %d: %v, want that %s needs chown", uid, err, owned)
+				if !ok || unsafe.Part != filepath.Join(top, owned) ||
+					strings.Contains(err.Error(), "chown -h ") != isOfAgent {
+					t.Errorf("agent %d: %v, want a refusal of %s, with chown only in handlers", uid, err, owned)
 				}
 			}
 			if err := Check(path, stranger); err != nil {

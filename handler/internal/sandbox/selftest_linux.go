@@ -104,6 +104,7 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 		r.spec.Permissions = plan.Permissions
 		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTimeout.Seconds()))
 		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
+		r.spec.FilledFolders = findFilledFolders(r.spec.WritablePaths)
 		r.spec.ForeignPaths = c.findForeignPaths(r.spec.WritablePaths)
 		plan.Namespaces = r.spec.Namespaces
 		if plan.OutsideDir, err = r.dir.makeOutsideFolder(); err != nil {

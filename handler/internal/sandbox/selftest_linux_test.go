@@ -220,3 +220,14 @@ func TestForkTrialLeavesTheLimitOfItsOwnProcess(t *testing.T) {
 		t.Errorf("the child exited with %d, want %d", status.ExitStatus(), int(unix.EAGAIN))
 	}
 }
+
+// Threat L07.
+func TestOtherUsersCannotEnterTheFolderOfTheSelfTest(t *testing.T) {
+	dir := t.TempDir()
+	if err := fillAndShareFolder(dir); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o770 {
+		t.Errorf("got %v and %v, want the mode 0770", info, err)
+	}
+}

@@ -215,9 +215,7 @@ func checkAccess(spec *spec, program, script int) error {
 			if fix, ok := spec.suggestOwner(path); ok {
 				return problem.WithFix(err, "{}", fix)
 			}
-			return problem.WithFix(err,
-				"name only the file or folder that belongs to the handler. If this is that path, run {}",
-				problem.Here("chown -R {1} {2}", spec.UID, path))
+			return problem.WithFix(err, "{}", spec.suggestForPathOfRoot(path))
 		}
 	}
 	return nil

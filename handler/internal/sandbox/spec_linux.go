@@ -40,6 +40,7 @@ type spec struct {
 	WritablePaths []string
 	PrivatePaths  []string
 	ForeignPaths  []foreignPath // only in a self-test, for its hints
+	FilledFolders []string      // only in a self-test, for its hints
 
 	UID, GID      int
 	Groups        []int

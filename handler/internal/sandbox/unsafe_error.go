@@ -7,7 +7,7 @@ import (
 )
 
 // UnsafeError is returned if other users could replace a program through a part of its path. Fix is the
-// command that corrects the problem.
+// command that corrects the problem. It is empty if such a command could harm an application.
 type UnsafeError struct {
 	Part    string // the unsafe file, directory or symlink
 	Problem string
@@ -15,7 +15,11 @@ type UnsafeError struct {
 }
 
 func (e *UnsafeError) Error() string {
-	return problem.JoinFix(fmt.Sprintf("%q %s", e.Part, e.Problem), e.Fix)
+	text := fmt.Sprintf("%q %s", e.Part, e.Problem)
+	if e.Fix == "" {
+		return text
+	}
+	return problem.JoinFix(text, e.Fix)
 }
 
 // FixCommand returns the field Fix.

@@ -95,8 +95,7 @@ func openPathComponent(dir int, name, path string) (pathHandle, error) {
 
 func checkPathComponent(p pathHandle, agentUID int) error {
 	if uid := int(p.stat.Uid); uid != 0 && uid != agentUID {
-		return &UnsafeError{p.path, fmt.Sprintf("belongs to uid %d, who could replace it", uid),
-			fmt.Sprintf("chown -h %d %s", agentUID, shell.Quote(p.path))}
+		return newOwnerError(p.path, uid, agentUID)
 	}
 	kind := p.stat.Mode & unix.S_IFMT
 	sticky := kind == unix.S_IFDIR && p.stat.Mode&unix.S_ISVTX != 0

@@ -63,11 +63,17 @@ func (c *Confinement) suggestCreation(path string) problem.Fix {
 	if c.account.uid == 0 { // no handler runs as root, so its user is missing too
 		owner = "USER"
 	}
-	if IsPathWithin(path, "/run") {
-		return problem.Do("a reboot empties /run, so add the line {} to /etc/tmpfiles.d/handlers.conf, with d in "+
-			"place of f for a folder, and run {}",
-			shell.Quote(fmt.Sprintf("f %s - %s", path, owner)), problem.Here("systemd-tmpfiles --create handlers.conf"))
+	for _, volatile := range []string{"/run", "/tmp", "/dev/shm"} {
+		if IsPathWithin(path, volatile) {
+			return problem.Do("{}. A reboot may empty {}, so also add the line {} to /etc/tmpfiles.d/handlers.conf, "+
+				"with d in place of f for a folder",
+				suggestInstall(path, owner), volatile, shell.Quote(fmt.Sprintf("f %s - %s", path, owner)))
+		}
 	}
+	return suggestInstall(path, owner)
+}
+
+func suggestInstall(path, owner string) problem.Fix {
 	folder := problem.Here("install -d -o {1} {2}", owner, path)
 	file := problem.Here("install -D -m 644 -o {1} /dev/null {2}", owner, path)
 	if extension := filepath.Ext(path); extension == "" || extension == ".d" || extension == filepath.Base(path) {

@@ -53,14 +53,25 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 // owns the folder, the fix suggests sudo -u first, because chown would lock out that user's agent or client.
 func WithFixForRoot(err error, path string, owner int) error {
 	folder := filepath.Dir(path)
+	chown := problem.Here("chown 0 {1}", path)
+	if isFolderOfAgent(path) {
+		chown = problem.Here("chown -R 0 {1}", path)
+	}
 	if info, statErr := os.Stat(path); statErr == nil && info.IsDir() {
 		folder = path
 	}
 	if info, statErr := os.Stat(folder); statErr == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {
 			return problem.WithFix(err, "if that user needs the file, put {} before this command; otherwise {}",
-				problem.Here("sudo -u {1}", fmt.Sprint("#", owner)), problem.Here("chown 0 {1}", path))
+				problem.Here("sudo -u {1}", fmt.Sprint("#", owner)), chown)
 		}
 	}
-	return problem.WithFixAfter(err, "; ", "run this as that user, or {}", problem.Here("chown 0 {1}", path))
+	return problem.WithFixAfter(err, "; ", "run this as that user, or {}", chown)
+}
+
+// isFolderOfAgent reports whether path is a home, a state directory or a folder of settings. All files there need the
+// same owner. Any other folder may have the files of a person or an application.
+func isFolderOfAgent(path string) bool {
+	_, err := os.Stat(filepath.Join(path, "node", "keyring.age"))
+	return err == nil || filepath.Base(path) == "config.d"
 }
