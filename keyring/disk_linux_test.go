@@ -245,3 +245,22 @@ func TestFileOfNoSizeIsReadUpToTheLimit(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrTooLarge)
 	}
 }
+
+func TestRootAcceptsTheKeyringInAStricterFolder(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root makes files of others")
+	}
+	dir := t.TempDir()
+	path := filepath.Join(dir, "keyring.age")
+	write(t, path, nil)
+	for mode, want := range map[os.FileMode]error{
+		0o700: nil, 0o750 | os.ModeSticky: nil, 0o770: ErrPermissions, 0o777 | os.ModeSticky: ErrPermissions,
+	} {
+		if err := errors.Join(os.Chown(dir, 0, 1000), os.Chmod(dir, mode), os.Chown(path, 1000, 1000)); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkKeyring(path, 0o600, 1000, 0); !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", mode, err, want)
+		}
+	}
+}

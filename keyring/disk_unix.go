@@ -51,12 +51,14 @@ func ownerOf(info fs.FileInfo) int {
 }
 
 // isDelegatedTo reports whether root has given owner write access to the directory of path. The directory
-// must belong to root and have mode 1770, and the file must belong to owner and to the directory's group.
-// Because of the sticky bit, a user can replace only its own files there.
+// must belong to root and have mode 1770 or a stricter mode. The file must belong to owner and to the directory's
+// group. Because of the sticky bit, a user can replace only its own files there.
 func isDelegatedTo(path string, owner int) bool {
 	folder, err := os.Lstat(filepath.Dir(path))
-	if err != nil || !folder.IsDir() || ownerOf(folder) != 0 ||
-		folder.Mode()&fs.ModeSticky == 0 || folder.Mode().Perm() != 0o770 {
+	if err != nil || !folder.IsDir() || ownerOf(folder) != 0 || folder.Mode()&0o007 != 0 {
+		return false
+	}
+	if folder.Mode()&0o020 != 0 && folder.Mode()&fs.ModeSticky == 0 {
 		return false
 	}
 	file, err := os.Lstat(path)

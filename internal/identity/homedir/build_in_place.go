@@ -102,6 +102,7 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 	if !h.isPrepared() {
 		return h.buildAtomically(ctx, fill)
 	}
+	h.forbidListing()
 	lock, err := h.Lock()
 	if err != nil {
 		return problem.New(fmt.Errorf("another process is using %s", h), "try again when it has ended")
@@ -129,6 +130,14 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 		_ = disk.SyncFolder(string(h))
 		return nil
 	}))
+}
+
+// forbidListing removes the read permission of other users from the home's folder. A user who can open the folder can
+// take its lock, and so keep the agent from starting.
+func (h Home) forbidListing() {
+	if info, err := os.Stat(string(h)); err == nil {
+		_ = os.Chmod(string(h), info.Mode()&^0o044) // a mounted folder may belong to another user
+	}
 }
 
 // adoptDraft copies all files of a draft into the home, in one transaction. The draft's config.yaml gets an unused

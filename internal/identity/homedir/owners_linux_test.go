@@ -199,3 +199,14 @@ func TestRunnerFolderMustBePrivate(t *testing.T) {
 		}
 	}
 }
+
+// Threat L07: a user who can open the home can take its lock.
+func TestOtherUsersCannotOpenANewHome(t *testing.T) {
+	h := preparedHome(t, fileConfig)
+	if err := errors.Join(os.Chmod(string(h), 0o755), enrollNode(t, h)); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(string(h)); err != nil || info.Mode().Perm() != 0o711 {
+		t.Errorf("got %v and %v, want the mode 0711", info, err)
+	}
+}
