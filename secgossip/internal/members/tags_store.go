@@ -65,7 +65,8 @@ func (c tagChanges) applyOver(tags map[string]string) map[string]string {
 }
 
 // withChanges returns c with further changes. Deletions of tags that the settings do not contain are omitted, because
-// the limit for deletions would otherwise be reached some day.
+// the limit for deletions would otherwise be reached some day. A tag that is set to its value in the settings follows
+// the settings again.
 func (c tagChanges) withChanges(settings, set map[string]string, deleted []string) tagChanges {
 	gone := slices.DeleteFunc(slices.Concat(c.Deleted, deleted), func(name string) bool {
 		_, isInSettings := settings[name]
@@ -73,7 +74,13 @@ func (c tagChanges) withChanges(settings, set map[string]string, deleted []strin
 		return !isInSettings || isSetAgain
 	})
 	slices.Sort(gone)
-	return tagChanges{Set: tagChanges{Set: set, Deleted: deleted}.applyOver(c.Set), Deleted: slices.Compact(gone)}
+	overrides := tagChanges{Set: set, Deleted: deleted}.applyOver(c.Set)
+	for name, value := range set {
+		if usual, isInSettings := settings[name]; isInSettings && usual == value {
+			delete(overrides, name)
+		}
+	}
+	return tagChanges{Set: overrides, Deleted: slices.Compact(gone)}
 }
 
 func (c tagChanges) checkTagChanges() error {

@@ -190,3 +190,13 @@ func TestTagsCanBeDeletedWithoutLimit(t *testing.T) {
 		t.Errorf("deleting a tag without a name: got %v, want %v", err, ErrTags)
 	}
 }
+
+func TestTagWithTheValueOfTheSettingsFollowsThemAgain(t *testing.T) {
+	role := func(value string) map[string]string { return map[string]string{"role": value} }
+	for value, want := range map[string]string{"web": "db", "other": "other"} {
+		changes := tagChanges{Set: role("canary")}.withChanges(role("web"), role(value), nil)
+		if got := changes.applyOver(role("db"))["role"]; got != want {
+			t.Errorf("after setting %q: got %q, want %q", value, got, want)
+		}
+	}
+}
