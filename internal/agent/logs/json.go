@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -37,7 +38,7 @@ func (o jsonWriter) Write(b []byte) (int, error) {
 			out = append(appendObject(out, attributePairs(text)), '\n')
 		}
 	}
-	if _, err := o.output.Write(out); err != nil {
+	if _, err := o.output.Write(sanitize.EscapeJSON(out)); err != nil {
 		return 0, err
 	}
 	return len(b), nil

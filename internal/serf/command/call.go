@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 )
@@ -97,9 +98,9 @@ func (c *call) reportAndExitCode(err error) int {
 		}
 		c.printHelp(c.Stdout)
 	case !errors.Is(err, errReported):
-		c.printSerfLine("%s", err)
+		c.printSerfLine("%s", sanitize.HideSecrets(err.Error()))
 		if hint := c.Hint(err); hint != "" {
-			fmt.Fprintf(c.Stderr, "secgossip: hint: %s\n", hint)
+			fmt.Fprintf(c.Stderr, "secgossip: hint: %s\n", sanitize.HideSecrets(hint))
 		}
 	}
 	return exitFailed
@@ -159,7 +160,7 @@ func (c *call) printResultAs(format string, result any, text func() string) erro
 		return nil
 	case "json":
 		encoded, err := json.MarshalIndent(result, "", "  ")
-		c.printSerfLine("%s", encoded)
+		c.printSerfLine("%s", sanitize.EscapeJSON(encoded))
 		return err
 	}
 	return fmt.Errorf("Encoding error: Invalid output format \"%s\"", format)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
@@ -53,7 +54,7 @@ func runMembersCommand(c *call) error {
 	}
 	chosen, err := filter.Choose(all)
 	if err != nil {
-		fmt.Fprintf(c.Stderr, "secgossip: %v\n", err)
+		fmt.Fprintf(c.Stderr, "secgossip: %s\n", sanitize.HideSecrets(err.Error()))
 		return errors.New("Error retrieving members: client closed")
 	}
 	var views []memberView

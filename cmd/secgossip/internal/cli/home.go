@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/fips140"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
@@ -57,10 +59,22 @@ func (e *Env) ClientHome() (homedir.Home, error) {
 	if err := e.HardenProcess(); err != nil {
 		return "", err
 	}
+	if err := checkHomeIsNoSecret(cmp.Or(e.homeDir, os.Getenv("SECGOSSIP_HOME"))); err != nil {
+		return "", err
+	}
 	if e.homeDir != "" {
 		return homedir.Home(e.homeDir), nil
 	}
 	return homedir.Default()
+}
+
+// checkHomeIsNoSecret refuses a secret in place of a folder, because results and findings repeat the path of the home.
+func checkHomeIsNoSecret(path string) error {
+	if _, err := os.Stat(path); err == nil || path == "" || !sanitize.HasSecret(path) {
+		return nil
+	}
+	return problem.New(fmt.Errorf("%w: the home must be a folder, but it is a secret", session.ErrUsage),
+		"pass the secret on standard input to {}", problem.Here("secgossip --home DIR enroll"))
 }
 
 // HardenProcess disables core dumps and tracing of this process. Further calls do nothing.

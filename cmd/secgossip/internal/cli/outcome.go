@@ -8,7 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
-	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
@@ -33,20 +33,14 @@ func (e *Env) ReportOutcome(cmd *cobra.Command, err, writeErr error) int {
 	if errors.Is(err, ErrReported) {
 		return code
 	}
-	fmt.Fprintf(e.Stderr, problem.ErrorLabel+"%s\n", term.SafeLines(hideSecrets(rpc.ErrorText(err))))
+	fmt.Fprintf(e.Stderr, problem.ErrorLabel+"%s\n", term.SafeLines(sanitize.HideSecrets(rpc.ErrorText(err))))
 	if hint := session.HintOf(e.explainEndedClient(err)); hint != nil {
-		fmt.Fprintf(e.Stderr, "secgossip: hint: %s\n", term.SafeLines(hideSecrets(e.LocalizeHint(hint))))
+		fmt.Fprintf(e.Stderr, "secgossip: hint: %s\n", term.SafeLines(sanitize.HideSecrets(e.LocalizeHint(hint))))
 	} else if errors.Is(err, session.ErrUsage) {
 		fmt.Fprintf(e.Stderr, "secgossip: hint: see `%s --help`\n", cmd.CommandPath())
 	}
 	return code
 }
-
-// secretPattern matches an invitation, a token, or a PEM block with a private key or a packed home.
-var secretPattern = pattern.New(`sg[it]_[\w-]{32,}|-----BEGIN[A-Z ]*PRIVATE[A-Z ]*-----[^-]+(-----END[A-Z ]*-----)?`)
-
-// hideSecrets removes the secrets that a user has passed as arguments, because CI systems store the errors of a job.
-func hideSecrets(text string) string { return secretPattern().ReplaceAllString(text, "<secret>") }
 
 // ErrReported is returned if a command has already printed its error.
 var ErrReported = errors.New("error already reported")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -21,9 +23,19 @@ func (e *Env) PrintResult(v any, text func(w io.Writer)) error {
 		text(e.Stdout)
 		return nil
 	}
-	encoder := json.NewEncoder(e.Stdout)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(v)
+	return e.writeJSON(v, "  ")
+}
+
+// writeJSON prints v and a line end. With an empty indent, it prints one line.
+func (e *Env) writeJSON(v any, indent string) error {
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetIndent("", indent)
+	if err := encoder.Encode(v); err != nil {
+		return err
+	}
+	_, err := e.Stdout.Write(sanitize.EscapeJSON(encoded.Bytes()))
+	return err
 }
 
 // PrintText prints a line of the text output. It prints nothing if --json is set.
@@ -39,7 +51,7 @@ func (e *Env) PrintJSON(v any) error { return e.PrintResult(v, func(io.Writer) {
 // PrintRecord prints one line of a stream: v if --json is set, and otherwise the result of text.
 func (e *Env) PrintRecord(v any, text func() string) error {
 	if e.JSON {
-		return json.NewEncoder(e.Stdout).Encode(v)
+		return e.writeJSON(v, "")
 	}
 	_, err := fmt.Fprintln(e.Stdout, text())
 	return err
@@ -47,7 +59,7 @@ func (e *Env) PrintRecord(v any, text func() string) error {
 
 // Warn prints a warning on stderr.
 func (e *Env) Warn(text string, args ...any) {
-	fmt.Fprintln(e.Stderr, "secgossip: "+e.Hint(text, args...))
+	fmt.Fprintln(e.Stderr, "secgossip: "+sanitize.HideSecrets(e.Hint(text, args...)))
 }
 
 // OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.

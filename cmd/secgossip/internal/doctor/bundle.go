@@ -175,6 +175,7 @@ func (b *Bundle) Encode() ([]byte, error) {
 	}
 	words := strings.NewReplacer(pairs...)
 	return json.MarshalIndent(withoutSecrets(all, func(s string) string {
+		s = titlePattern().ReplaceAllString(s, "${1}"+redactedText) // the warnings of other hosts have titles too
 		return words.Replace(secretPattern().ReplaceAllString(s, redactedText))
 	}), "", "  ")
 }

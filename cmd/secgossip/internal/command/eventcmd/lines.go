@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -144,7 +145,7 @@ func fireLines(
 		view := firedLine{Line: lines[i].number, EventID: event.ID, LTime: event.LTime}
 		if err := event.Err; err != nil {
 			err = session.ExplainUncertainDelivery(event.Event, s.ExplainCallError(err))
-			view.Error = rpc.ErrorText(err)
+			view.Error = sanitize.HideSecrets(rpc.ErrorText(err))
 			switch code := connect.CodeOf(err); {
 			case lines[i].err != nil, errors.Is(err, client.ErrEvent):
 				err = fmt.Errorf("%w: %w", session.ErrUsage, err)

@@ -2,8 +2,10 @@ package hostcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +14,8 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // joinView is the JSON output of `join`.
@@ -33,6 +37,10 @@ func NewJoinCmd(e *cli.Env) *cobra.Command {
 		Example: "  secgossip join 203.0.113.7 203.0.113.8:7946",
 		Args:    cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if slices.ContainsFunc(args, sanitize.HasSecret) { // the agent would log it, and might send it to DNS
+				return problem.New(errors.New("cannot join: expected an address, but an argument is a secret"),
+					"to use an invitation, run {} and paste it", problem.Here("secgossip enroll"))
+			}
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				announceHost(e, s, "passing the addresses to")
 				return joinMembers(ctx, e, s, args)
