@@ -37,6 +37,7 @@ func acceptPayloadArgument(
 			if payload, err = payloadArgs(cmd, args[0], args[1:]); err != nil {
 				return err
 			}
+			warnOfDetachedValue(cmd, args[1:])
 		}
 		if isWaitMissingEquals(cmd, args[0]) || isWaitMissingEquals(cmd, payload...) {
 			if len(payload) > 1 {
@@ -63,18 +64,36 @@ func acceptPayloadArgument(
 // A flag with an optional value accepts the value only after "=".
 func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
-			return
-		}
-		_, notTime := scalar.ParseDuration(name)
-		// A global flag such as --json may precede a name such as "on".
-		own := cmd.InheritedFlags().Lookup(flag.Name) == nil
-		isYes := name == "true" || name == "false" || own && slices.Contains([]string{"yes", "no", "on", "off"}, name)
-		if isBool := flag.Value.Type() == "bool"; isBool && isYes || !isBool && notTime == nil {
+		if isLikelyValue(cmd, flag, name) {
 			apart = flag
 		}
 	})
 	return apart
+}
+
+// isLikelyValue reports whether a flag has received no value, and word looks like its optional value.
+func isLikelyValue(cmd *cobra.Command, flag *pflag.Flag, word string) bool {
+	if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
+		return false
+	}
+	if flag.Value.Type() != "bool" {
+		_, err := scalar.ParseDuration(word)
+		return err == nil
+	}
+	// A global flag such as --json may precede a name such as "on".
+	isOwn := cmd.InheritedFlags().Lookup(flag.Name) == nil
+	return word == "true" || word == "false" || isOwn && slices.Contains([]string{"yes", "no", "on", "off"}, word)
+}
+
+// warnOfDetachedValue warns of a flag such as `--coalesce false` after the name, where false becomes the payload.
+func warnOfDetachedValue(cmd *cobra.Command, args []string) {
+	for i := 1; i < len(args) && args[i-1] != "--"; i++ {
+		flag := flagOf(cmd, args[i-1])
+		if flag != nil && args[i-1] == "--"+flag.Name && isLikelyValue(cmd, flag, args[i]) {
+			cmd.PrintErrf("secgossip: %[1]s is no value of --%[2]s here, but a payload; write --%[2]s=%[1]s\n",
+				args[i], flag.Name)
+		}
+	}
 }
 
 const waitNeedsEquals = "done is no value of --wait here; to wait for handlers, write --wait=done"

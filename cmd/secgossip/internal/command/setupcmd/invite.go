@@ -58,6 +58,9 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 			} else if isKind {
 				e.Warn("this invites a host that is called client, too. " +
 					"To invite a client, list its permissions with --grant")
+				if err := confirmHosts(cmd.Context(), e, args); err != nil {
+					return err
+				}
 			} else if len(args) > 1 && (args[0] == "node" || args[0] == "keeper") {
 				e.Warn("this invites a host that is called {}, too. To invite one host, give only its name. "+
 					"A keeper needs --role keeper and --via", args[0])

@@ -103,6 +103,7 @@ func SuggestApply(ctx context.Context, e *cli.Env, name pki.Name, destination st
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.GossipWait)
 	defer cancel()
 	known, _ := fetchRoster(ctx, e) // if the line then lacks a key that it needs, apply prints that key
-	e.Warn(`next, add the line "{} {} all" to your file of hosts, in place of any line for this name, and run {}`,
+	e.Warn(`next, add the line "{} {} all" to your file of hosts, and run {}. `+
+		"If the host already has a line, replace only its first two words, and keep its folders",
 		known.formatName(name), destination, problem.Here("secgossip apply site/hosts"))
 }
