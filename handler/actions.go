@@ -1,26 +1,27 @@
 package handler
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
-// Threat L14: an action runs with the agent's privileges. A run can therefore only send the name of an action
+// Threat L14: an action runs outside the sandbox. A run can therefore only send the name of an action
 // from its handler's settings, and no arguments. See package action.
 
 // sharedAction is an action that one or more handlers may request. At most one run of the action is active at
 // a time.
 type sharedAction struct {
 	action.Action
-	slot chan struct{} // holds a token while the next run may begin
+	config Config
+	slot   chan struct{} // holds a token while the next run may begin
 
 	mu        sync.Mutex
 	nextRun   *actionRun // requested run that has not begun, or nil
@@ -29,12 +30,11 @@ type sharedAction struct {
 
 // actionRun is one run of a sharedAction. It serves all requests that arrived before it began.
 type actionRun struct {
-	name    string
-	limit   time.Duration // longest timeout among the requests
-	cancel  func()        // ends or prevents the run
-	doneCh  chan struct{} // closed when outcome and output are set
-	outcome action.Outcome
-	output  []byte
+	name   string
+	limit  time.Duration // longest timeout among the requests
+	cancel func()        // ends or prevents the run
+	doneCh chan struct{} // closed when report is set
+	report action.Report
 
 	requesters []*actionRequests // runs of handlers that need this run; guarded by sharedAction.mu
 }
@@ -43,25 +43,22 @@ type actionRun struct {
 // restarts, and systemd refuses more than five starts in ten seconds.
 const actionPause = 2 * time.Second
 
-func newSharedAction(a action.Action) *sharedAction {
-	c := &sharedAction{Action: a, slot: make(chan struct{}, 1)}
+func newSharedAction(a action.Action, config Config) *sharedAction {
+	c := &sharedAction{Action: a, config: config, slot: make(chan struct{}, 1)}
 	c.slot <- struct{}{}
 	return c
 }
 
-// awaitFreshOutcome requests the action and returns the outcome of a run that begins after the call. An
-// earlier run might miss the changes that the handler has just made. asker holds log attributes that identify
-// the requesting handler.
-func (a *sharedAction) awaitFreshOutcome(
-	ctx context.Context, r *Runner, by *actionRequests, limit time.Duration, asker []any,
-) action.Outcome {
+// requestRun requests the action, and returns a run that begins after the call. An earlier run might miss the changes
+// that the handler has just made. asker holds log attributes that identify the requester.
+func (a *sharedAction) requestRun(r *Runner, by *actionRequests, limit time.Duration, asker []any) (*actionRun, error) {
 	if err := by.checkClient(); err != nil {
-		return action.NotCompleted(err.Error())
+		return nil, err
 	}
 	a.mu.Lock()
+	defer a.mu.Unlock()
 	if context.Cause(by.run.ctx) == errCancelled { // checked under the lock, so that withdrawRequests misses no request
-		a.mu.Unlock()
-		return action.NotCompleted(errCancelled.Error())
+		return nil, errCancelled
 	}
 	run := a.nextRun
 	if run == nil {
@@ -75,14 +72,34 @@ func (a *sharedAction) awaitFreshOutcome(
 	if !slices.Contains(run.requesters, by) {
 		run.requesters = append(run.requesters, by)
 	}
-	a.mu.Unlock()
+	return run, nil
+}
+
+// awaitFreshOutcome calls requestRun for a handler, and returns the outcome of that run.
+func (a *sharedAction) awaitFreshOutcome(
+	ctx context.Context, r *Runner, by *actionRequests, limit time.Duration, asker []any,
+) action.Outcome {
+	run, err := a.requestRun(r, by, limit, asker)
+	if err != nil {
+		return action.NotCompleted(err.Error())
+	}
 	by.actionRuns = append(by.actionRuns[max(0, len(by.actionRuns)+1-maxActionNotes):], run)
 	select {
 	case <-run.doneCh:
-		return run.outcome
+		return run.report.Outcome
 	case <-ctx.Done():
-		return action.NotCompleted("the requester stopped waiting")
+		return action.NotCompleted(fmt.Sprintf("its handler stopped waiting. "+
+			"The action is killed at its timeout of %s, and may then be half done", scalar.FormatDuration(limit)))
 	}
+}
+
+// awaitIdle waits for a run that began before a restart, or before a change of the action. It returns an error if the
+// agent stops first.
+func (a *sharedAction) awaitIdle(ctx context.Context, r *Runner) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.startCtx, cancel)()
+	return a.AwaitIdle(ctx)
 }
 
 // runAction waits for the slot and executes the action. The action runs even if all requesters have stopped
@@ -93,12 +110,13 @@ func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 	select {
 	case <-a.slot:
 	case <-ctx.Done():
-		run.outcome = action.NotCompleted("not run: the agent is stopping")
+		run.report = action.NotRun("not run: the agent is stopping")
 		if context.Cause(ctx) == action.ErrCancelled {
-			run.outcome = action.NotCompleted(errCancelled.Error())
+			run.report = action.NotRun(errCancelled.Error())
 		}
 		return
 	}
+	idleErr := a.awaitIdle(ctx, r) // before the checks, because a client may be evicted during the wait
 	a.mu.Lock()
 	if a.nextRun == run {
 		a.nextRun = nil
@@ -111,38 +129,44 @@ func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		pause := actionPause
-		if ctx.Err() != nil {
+		if a.MaxAnswer > 0 {
+			pause = 0 // a query restarts no service
+		} else if ctx.Err() != nil {
 			pause -= time.Since(begin) // shorter after a cancellation, because a rollback may be waiting
 		}
 		a.activeRun, run.requesters = nil, nil
 		time.AfterFunc(pause, func() { a.slot <- struct{}{} })
 	}()
 	if len(requesters) == 0 {
-		run.outcome = action.NotCompleted(errCancelled.Error())
+		run.report = action.NotRun(errCancelled.Error())
+	} else if idleErr != nil {
+		run.report = action.NotRun("not run: " + idleErr.Error())
 	} else if err := checkRequesters(requesters); err != nil {
-		run.outcome = action.NotCompleted(err.Error())
-	} else if err := checkActionPrograms(a.Line); err != nil {
-		run.outcome = action.NotCompleted("not run: " + err.Error())
+		run.report = action.NotRun(err.Error())
+	} else if prepared, err := a.config.prepareAction(a.Action); err != nil {
+		run.report = action.NotRun("not run: " + err.Error())
 	} else {
-		run.outcome, run.output = a.Run(ctx, limit, r.stopCh)
-		asker = append(asker, "stdout", escapeForLog(string(run.output[max(0, len(run.output)-256):])))
+		run.report = prepared.Run(ctx, limit, r.stopCh)
+		output := run.report.Tail()
+		asker = append(asker, "stdout", escapeForLog(string(output[max(0, len(output)-256):])))
 	}
+	outcome := run.report.Outcome
 	level := slog.LevelInfo
-	if run.outcome.ExitCode != 0 {
+	if outcome.ExitCode != 0 {
 		level = slog.LevelWarn
 	}
-	if run.outcome.Problem != "" {
-		asker = append(asker, "err", escapeForLog(run.outcome.Problem))
+	if outcome.Problem != "" {
+		asker = append(asker, "err", escapeForLog(outcome.Problem))
 	}
-	attrs := append([]any{"action", a.Name, "exit", run.outcome.ExitCode, "duration", time.Since(begin)}, asker...)
+	attrs := append([]any{"action", a.Name, "exit", outcome.ExitCode, "duration", time.Since(begin)}, asker...)
 	r.logger().Log(context.Background(), level, "action done", attrs...)
 }
 
 // findFailedAction returns the name and the output of the last failed run.
 func findFailedAction(runs []*actionRun) (name string, output []byte) {
 	for _, run := range runs {
-		if isClosed(run.doneCh) && run.outcome.ExitCode != 0 {
-			name, output = run.name, run.output
+		if isClosed(run.doneCh) && run.report.Outcome.ExitCode != 0 {
+			name, output = run.name, run.report.Tail()
 		}
 	}
 	return name, output
@@ -150,87 +174,19 @@ func findFailedAction(runs []*actionRun) (name string, output []byte) {
 
 // actionsFor returns the actions that the handler spec may request, by name. It reuses an identical action of
 // a current handler or of a worker in others, so that runs of that action never overlap, even across a reload.
-func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedAction {
+func (r *Runner) actionsFor(config Config, spec Spec, others []*worker) map[string]*sharedAction {
 	commands := make(map[string]*sharedAction)
-	for name, line := range spec.Settings.Actions {
-		wanted := action.Action{Name: name, Line: line}
+	for name := range spec.Settings.Actions {
+		wanted := spec.findAction(name)
+		wanted.LockFile = filepath.Join(config.SpillDir, "action-"+name+".lock")
 		for _, w := range slices.Concat(r.handlers, others) {
 			if c := w.actions[name]; c != nil && c.Action == wanted {
 				commands[name] = c
 			}
 		}
 		if commands[name] == nil {
-			commands[name] = newSharedAction(wanted)
+			commands[name] = newSharedAction(wanted, config)
 		}
 	}
 	return commands
-}
-
-// actionRequests tracks the actions that one run of a handler requests.
-type actionRequests struct {
-	handler      *handlerCounters // identifies the handler across reloads
-	run          *activeRun
-	actionRuns   []*actionRun // latest requested runs; read it after the socket is closed
-	checkClient  func() error // calls Config.Permit for the event of the run
-	socket       *action.Socket
-	firstFailure string   // name of the first failed action; read it after the socket is closed
-	notes        []string // one note per failed action; read it after the socket is closed
-}
-
-// openActionSocket creates the socket on which a run requests actions, and adds the socket to run. A handler
-// without actions gets no socket.
-func (w *worker) openActionSocket(r *Runner, active *activeRun, run *sandbox.Run) (a *actionRequests, err error) {
-	a = &actionRequests{handler: w.handlerCounters, run: active}
-	if len(w.actions) == 0 {
-		return a, nil
-	}
-	e := active.event
-	a.checkClient = func() error { return w.checkClient(e) }
-	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
-		outcome := action.NotCompleted(action.ErrForbidden.Error())
-		outcome.Forbidden = true
-		if c := w.actions[name]; c != nil {
-			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.formatKindAndName()}
-			if e.EventID != "" {
-				asker = append(asker, "event_id", e.EventID)
-			}
-			outcome = c.awaitFreshOutcome(ctx, r, a, w.actionTimeout(r), asker)
-		}
-		a.noteOutcome(name, outcome)
-		return outcome
-	})
-	if err == nil {
-		run.ExtraFile, run.ExtraFD = a.socket.Handle(), action.Descriptor
-	}
-	return a, err
-}
-
-// actionTimeout returns the time limit for an action that this handler requests. It is the longer of the
-// handler's timeout and the common timeout, because a handler with short runs may request a slow action.
-func (w *worker) actionTimeout(r *Runner) time.Duration {
-	return max(w.spec.Settings.Timeout, time.Duration(r.timeout.Load()))
-}
-
-// maxActionNotes is the maximum number of notes about failed actions for one run.
-const maxActionNotes = 5
-
-func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
-	if outcome.ExitCode == 0 || len(a.notes) == maxActionNotes {
-		return
-	}
-	a.firstFailure = cmp.Or(a.firstFailure, name)
-	text := fmt.Sprintf("action %q: exit code %d; the log of the agent has its output", name, outcome.ExitCode)
-	if outcome.Problem != "" {
-		text = fmt.Sprintf("action %q: %s", name, outcome.Problem)
-	}
-	a.notes = append(a.notes, text)
-}
-
-// endRequests closes the action socket of a finished run and adds the failed actions to result.
-func (a *actionRequests) endRequests(result *Result) {
-	if a.socket != nil {
-		a.socket.Close()
-	}
-	result.Notes = append(result.Notes, a.notes...)
-	result.failedAction, result.actionRuns = a.firstFailure, a.actionRuns
 }

@@ -8,19 +8,26 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
-// moveProgramHint is the fix for an action whose program another user could replace.
-const moveProgramHint = "move the program to a folder that only root can change, such as /usr/local/sbin, " +
-	"and name that path in the action"
+// These are the fixes for an action whose program another user could replace.
+const (
+	moveProgramHint = "move the program to a folder that only root can change, such as /usr/local/sbin, " +
+		"and name that path in the action"
+	runAsOwnerHint = "if the program belongs to an application, set the action's `user` to its owner. Otherwise " +
+		moveProgramHint
+	narrowWritableHint = "if the program belongs to an application, remove that path from `writable`, or run the " +
+		"program in the handler. Otherwise " + moveProgramHint
+)
 
-// checkActions checks the programs of a handler's actions. These programs run with the agent's privileges, so
-// no handler may have write access to them.
+// checkActions refuses common mistakes in the actions of s. An action runs outside the sandbox, so no handler may
+// have write access to its programs. The checks cannot predict a shell, and so they prove nothing.
 func (c Config) checkActions(s Spec) error {
 	// A writable path usually has another owner too, which would repeat the same fix.
 	if err := c.checkActionsNotWritable(s); err != nil {
@@ -28,7 +35,7 @@ func (c Config) checkActions(s Spec) error {
 	}
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		if err := checkActionPrograms(s.Settings.Actions[name]); err != nil {
+		if _, err := c.prepareAction(s.findAction(name)); err != nil {
 			problems = append(problems, fmt.Errorf("action %q: %w", name, err))
 		}
 	}
@@ -39,7 +46,7 @@ func (c Config) checkActions(s Spec) error {
 func (c Config) checkActionsNotWritable(s Spec) error {
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		line := s.Settings.Actions[name]
+		line := newActionLine(s.findAction(name))
 		for _, program := range slices.Concat(findProgramsAsWritten(line), findAbsoluteExecutables(line)) {
 			for _, other := range c.Specs {
 				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool {
@@ -49,7 +56,7 @@ func (c Config) checkActionsNotWritable(s Spec) error {
 					err := fmt.Errorf(
 						"action %q: its program %q lies in the writable path %q: a handler could rewrite it",
 						name, program, other.Settings.Writable[i])
-					problems = append(problems, problem.WithFix(err, moveProgramHint))
+					problems = append(problems, problem.WithFix(err, narrowWritableHint))
 				}
 			}
 		}
@@ -57,9 +64,54 @@ func (c Config) checkActionsNotWritable(s Spec) error {
 	return joinDistinct(problems...)
 }
 
-// checkActionPrograms applies the checks for a handler's program to each program that a command line names by path.
-// The operator must protect all other programs that the line runs.
-func checkActionPrograms(line string) error {
+// prepareAction checks the user and the programs of an action, and returns the action that must run.
+func (c Config) prepareAction(a action.Action) (action.Action, error) {
+	if !a.HasUser() {
+		return a, checkActionPrograms(actionLine{text: a.Line})
+	}
+	account, err := action.FindAccount(a.User)
+	if err != nil {
+		return a, err
+	}
+	line := actionLine{text: a.Line, home: account.Home}
+	if account.UID == 0 {
+		return a, checkActionPrograms(line)
+	}
+	if err := checkProgramsOfUser(line); err != nil {
+		return a, err
+	}
+	return passSiteScript(a, account, private.Get(c).Home)
+}
+
+// actionLine is the command of an action.
+type actionLine struct {
+	text string
+	home string // the value of HOME and the first working directory; empty for an action without a user
+}
+
+func newActionLine(a action.Action) actionLine {
+	if !a.HasUser() {
+		return actionLine{text: a.Line}
+	}
+	account, _ := action.FindAccount(a.User) // prepareAction reports the error
+	return actionLine{text: a.Line, home: account.Home}
+}
+
+// checkProgramsOfUser checks the programs of an action of an ordinary user. As in a crontab, they may have any owner.
+func checkProgramsOfUser(line actionLine) error {
+	if err := checkFirstProgram(line); err != nil {
+		return err
+	}
+	for _, program := range findProgramsAsWritten(line) {
+		if err := checkNotWorldWritable(program); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFirstProgram returns an error if a command has invalid syntax, or begins with a path that leads to no file.
+func checkFirstProgram(line actionLine) error {
 	programs, err := parseActionPrograms(line)
 	if err != nil {
 		return err
@@ -71,6 +123,15 @@ func checkActionPrograms(line string) error {
 		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkActionPrograms applies the checks for a handler's program to each program that a command line names by path.
+// The operator must protect all other programs that the line runs.
+func checkActionPrograms(line actionLine) error {
+	if err := checkFirstProgram(line); err != nil {
+		return err
 	}
 	for _, program := range findProgramsAsWritten(line) {
 		// A missing program is no error, because an earlier command may create it.
@@ -87,7 +148,7 @@ func checkActionPrograms(line string) error {
 	return nil
 }
 
-// adviseMove replaces the fix of an *UnsafeError, whose chown or chmod could lock a handler out of its files. It keeps
+// adviseMove replaces the fix of an *UnsafeError, whose command could lock a handler out of its files. It keeps
 // the chmod for a file of the agent's user, and returns other errors unchanged.
 func adviseMove(program string, err error) error {
 	unsafe, ok := errors.AsType[*UnsafeError](err)
@@ -100,15 +161,15 @@ func adviseMove(program string, err error) error {
 		}
 	}
 	return problem.WithFix(fmt.Errorf("its program %q depends on %q, which %s%.0w",
-		program, unsafe.Part, unsafe.Problem, err), moveProgramHint)
+		program, unsafe.Part, unsafe.Problem, err), runAsOwnerHint)
 }
 
 // findProgramsAsWritten returns the absolute paths that a command line executes, with their symlinks. They need not
 // exist.
 //
 // Threat L14: the shell follows these paths after the check, so each of their links and folders must be safe.
-func findProgramsAsWritten(line string) (paths []string) {
-	programs, _ := parseActionPrograms(line) // checkActionPrograms reports the error
+func findProgramsAsWritten(line actionLine) (paths []string) {
+	programs, _ := parseActionPrograms(line) // checkFirstProgram reports the error
 	for _, p := range programs {
 		if filepath.IsAbs(p.path) && !p.mayBeData {
 			paths = append(paths, p.path)
@@ -119,9 +180,9 @@ func findProgramsAsWritten(line string) (paths []string) {
 
 // findAbsoluteExecutables returns the executable files that a command line names by absolute path, with symlinks
 // resolved.
-func findAbsoluteExecutables(line string) (programs []string) {
-	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
-	known, _ := parseActionPrograms(line) // checkActionPrograms reports the error
+func findAbsoluteExecutables(line actionLine) (programs []string) {
+	words := splitAtMetacharacters(line.text)
+	known, _ := parseActionPrograms(line) // checkFirstProgram reports the error
 	for _, p := range known {
 		words = append(words, p.path)
 	}

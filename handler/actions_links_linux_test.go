@@ -57,7 +57,7 @@ func TestActionThroughALinkOfAHandlerIsRefused(t *testing.T) {
 		config := Config{Specs: []Spec{spec}}
 		results := []error{config.checkActionsNotWritable(spec)}
 		if os.Geteuid() == 0 { // otherwise the handler has the agent's user
-			results = append(results, checkActionPrograms(paths.Replace(line)))
+			results = append(results, checkActionPrograms(actionLine{text: paths.Replace(line)}))
 		}
 		for _, err := range results {
 			switch {

@@ -157,7 +157,7 @@ func TestActionMayTakeAsLongAsItsHandler(t *testing.T) {
 // A short timeout of one handler must not cut short an action that another handler requests at the same time.
 func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	r := launch(t, Config{})
-	c := newSharedAction(action.Action{Name: "backup", Line: "true"})
+	c := newSharedAction(action.Action{Name: "backup", Line: "true"}, Config{})
 	turn := <-c.slot // simulate an active run
 	var asking sync.WaitGroup
 	for _, limit := range []time.Duration{time.Nanosecond, time.Minute} {

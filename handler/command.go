@@ -40,6 +40,10 @@ func isOnPath(word string) bool {
 // unquoted path in a command line contains none of them.
 const shellMetacharacters = " \t\n\"'\\`$&|;<>()*?[]{}#~!"
 
+func splitAtMetacharacters(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
+}
+
 // checkCommand checks the programs that the command line of s names by path. It does not check commands that
 // the shell finds on the PATH.
 func (s Spec) checkCommand() error {

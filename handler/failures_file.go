@@ -17,15 +17,55 @@ type failuresFile struct {
 	mu    sync.Mutex
 	retry *time.Timer // writes the file again after an error; nil if the file is current
 
-	isDropDue atomic.Bool // a write for dropped events is scheduled
+	isSaveDue atomic.Bool // scheduleSave has scheduled a write
 }
 
-// savedFailure is an entry of Config.FailuresFile. It holds either a failure, or the number of dropped events
-// and the time of the latest drop.
+// savedFailure is an entry of Config.FailuresFile. It holds a failure, a failed run, or the number of dropped
+// events and the time of the latest drop. Earlier releases read the entry of a run as an expired failure.
 type savedFailure struct {
 	Failure
-	DroppedCount uint64 `json:"Dropped,omitempty"`
-	Version      string `json:",omitempty"`
+	DroppedCount uint64    `json:"Dropped,omitempty"`
+	Version      string    `json:",omitempty"`
+	Run          *savedRun `json:",omitempty"`
+}
+
+// savedRun is an entry of failedRuns on disk.
+type savedRun struct {
+	Kind                     Kind
+	Name, EventID, Principal string
+	Begin                    time.Time
+	Duration                 time.Duration
+	HasStarted               bool
+	ExitCode                 int
+	Error                    string
+	Stdout, Stderr           Output
+	Notes                    []string
+	FailedAction             string
+	ActionOutput             []byte
+}
+
+func newSavedRun(run RunState) *savedRun {
+	return &savedRun{
+		Kind: run.Event.Kind, Name: run.Event.Name, EventID: run.Event.EventID, Principal: run.Event.Principal,
+		Begin: run.Begin, Duration: run.Duration,
+		HasStarted: run.Started, ExitCode: run.ExitCode, Error: formatErrorForLog(run.Err),
+		Stdout: run.Stdout, Stderr: run.Stderr, Notes: run.Notes,
+		FailedAction: run.FailedAction, ActionOutput: run.ActionOutput,
+	}
+}
+
+// asRunOf converts s to a run of the handler.
+func (s *savedRun) asRunOf(w *worker) RunState {
+	result := Result{
+		Program: w.spec.Program, counters: w.handlerCounters,
+		Event: Event{Kind: s.Kind, Name: s.Name, EventID: s.EventID, Principal: s.Principal},
+		Begin: s.Begin, Duration: s.Duration, Started: s.HasStarted, ExitCode: s.ExitCode,
+		Stdout: s.Stdout, Stderr: s.Stderr, Notes: s.Notes,
+	}
+	if s.Error != "" {
+		result.Err = errors.New(s.Error)
+	}
+	return RunState{Result: result, FailedAction: s.FailedAction, ActionOutput: s.ActionOutput}
 }
 
 const (
@@ -38,17 +78,16 @@ const (
 	dropSaveDelay = time.Second
 )
 
-// scheduleSave schedules a write of Config.FailuresFile after a dropped event. It does not wait, so the caller may hold
-// the lock of a queue.
+// scheduleSave schedules a write of Config.FailuresFile. It does not wait, so the caller may hold the lock of a queue.
 func (r *Runner) scheduleSave() {
-	if r.config.FailuresFile != "" && !r.failuresFile.isDropDue.Swap(true) {
-		time.AfterFunc(dropSaveDelay, r.saveDrops)
+	if r.config.FailuresFile != "" && !r.failuresFile.isSaveDue.Swap(true) {
+		time.AfterFunc(dropSaveDelay, r.saveIfDue)
 	}
 }
 
-// saveDrops writes Config.FailuresFile if a write for dropped events is scheduled.
-func (r *Runner) saveDrops() {
-	if r.failuresFile.isDropDue.Swap(false) {
+// saveIfDue writes Config.FailuresFile if a write is scheduled.
+func (r *Runner) saveIfDue() {
+	if r.failuresFile.isSaveDue.Swap(false) {
 		r.saveFailures()
 	}
 }
@@ -76,6 +115,11 @@ func (r *Runner) saveFailures() {
 			drops := savedFailure{Failure: Failure{Event: "dropped events", At: droppedAt}, DroppedCount: count}
 			all[w.title] = append(all[w.title], drops)
 		}
+	}
+	r.failedRuns.noteSave()
+	for _, run := range r.failedRuns.listRuns(r.handlers) { // last, because earlier releases read only 16 entries
+		title := r.handlers[run.Handler].title
+		all[title] = append(all[title], savedFailure{Run: newSavedRun(run)})
 	}
 	r.mu.RUnlock()
 	content, err := json.Marshal(all)
@@ -125,6 +169,17 @@ func (r *Runner) loadFailures() {
 	for title, saved := range all {
 		if w := r.findWorker(title); w != nil {
 			w.restoreFailuresAndDrops(saved)
+			r.restoreFailedRuns(w, saved)
+		} else {
+			r.scheduleSave() // removes the output of that handler
+		}
+	}
+}
+
+func (r *Runner) restoreFailedRuns(w *worker, saved []savedFailure) {
+	for _, entry := range saved {
+		if entry.Run != nil {
+			r.failedRuns.restoreRun(entry.Run.asRunOf(w))
 		}
 	}
 }
@@ -133,6 +188,9 @@ func (r *Runner) loadFailures() {
 func (w *worker) restoreFailuresAndDrops(saved []savedFailure) {
 	var failing []Failure
 	for _, failure := range saved {
+		if failure.Run != nil {
+			continue
+		}
 		if failure.DroppedCount == 0 {
 			failure.version = failure.Version
 			failing = append(failing, failure.Failure)

@@ -49,6 +49,15 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 	return notes
 }
 
+// actionGuideNote follows the entry for refused work. It has no action to paste, because an action has no sandbox.
+const actionGuideNote = `if this job needs no payload, it can be an action instead, which has no sandbox; ` +
+	`first read "Turn a handler into an action" in docs/guides/handlers.md`
+
+// couldStartAction reports whether e is an event or a query of a client, and has no payload.
+func (e Event) couldStartAction() bool {
+	return (e.Kind == KindUser || e.Kind == KindQuery) && e.Principal != "" && len(e.Payload) == 0
+}
+
 // listRefusedSettings returns the settings for the network, the home and the limits that a run has lacked.
 func listRefusedSettings(e Event, r sandbox.Result) (settings []string) {
 	if wasRefusedNetwork(r) {

@@ -67,7 +67,7 @@ func TestRunOfARevokedClientGetsNoAction(t *testing.T) {
 // An action that two runs share must not fail for the client that is still valid.
 func TestSharedActionRunsWhileOneClientIsValid(t *testing.T) {
 	r := launch(t, Config{})
-	c := newSharedAction(action.Action{Name: "restart", Line: "true"})
+	c := newSharedAction(action.Action{Name: "restart", Line: "true"}, Config{})
 	turn := <-c.slot // simulate an active run
 	outcomes := make(chan action.Outcome, 2)
 	for i, permit := range []func(Event) error{permitOnly(1), permitOnly(2)} {

@@ -23,7 +23,8 @@ func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
 		t.Errorf("got an answer of %d bytes for %q, found %v", len(got.Output), got.QueryID, got.Found)
 	}
 	receive(t, results)
-	if history := r.History(); len(history) != 1 || history[0].answer != nil || len(history[0].Stdout.Bytes()) != 2*capture.KeptSize {
+	if history := r.History(); len(history) != 1 || history[0].answer != nil ||
+		len(history[0].Stdout.Bytes()) != 2*capture.KeptSize {
 		t.Error("the history keeps 64 KiB and no answer")
 	}
 }

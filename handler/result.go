@@ -75,6 +75,14 @@ func resultOf(r sandbox.Result, omittedGroups func() []string) Result {
 	}
 }
 
+// newRefusedResult returns the entry of the history for an event that the handler refuses.
+func (w *worker) newRefusedResult(e Event, why error) Result {
+	return Result{
+		Handler: int(w.number.Load()), Program: w.spec.Program, Event: e, Text: e.payloadPrefix(),
+		ExitCode: -1, Err: why, Begin: time.Now(), counters: w.handlerCounters,
+	}
+}
+
 // Done reports whether the program ran and exited with 0.
 func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
 

@@ -34,7 +34,7 @@ type Layer = sandbox.Layer
 //
 //	Part    string // the unsafe file, directory or symlink
 //	Problem string
-//	Fix     string // the command that fixes the problem
+//	Fix     string // the command that fixes the problem; empty if it could harm an application
 //
 // Its method FixCommand returns the field Fix.
 type UnsafeError = sandbox.UnsafeError
@@ -62,7 +62,11 @@ func ShimMain() {
 func Check(path string, agentUID int) error { return sandbox.Check(path, agentUID) }
 
 // newConfinement checks a handler and creates its sandbox, without a self-test. The settings of s must be complete.
+// The sandbox of an action is nil.
 func (c Config) newConfinement(s Spec) (*sandbox.Confinement, error) {
+	if s.isAction() {
+		return nil, errors.Join(s.checkFilterNames(), c.checkActions(s))
+	}
 	own, program := s.Settings, s.Program
 	if own.Client != "" && len(own.Readable) > 0 {
 		own.Readable = append(slices.Clip(own.Readable), own.Client)
@@ -80,7 +84,7 @@ func (c Config) newConfinement(s Spec) (*sandbox.Confinement, error) {
 		IsReduced:   own.Sandbox == Reduced,
 		ScratchRoot: c.ScratchRoot, Logger: c.Logger,
 	})
-	if s.Shell {
+	if s.Shell && !isFile(sandbox.Shell, false) {
 		err = explainMissingShell(s.title(), err)
 	}
 	return confinement, errors.Join(err, s.checkFilterNames(),

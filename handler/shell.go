@@ -1,7 +1,6 @@
 package handler
 
 import (
-	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -9,8 +8,6 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
-
-	"github.com/secgossip/secgossip/internal/host/accounts"
 )
 
 // maxLine is the maximum length of a command line, in bytes. The parser needs up to 4 KiB of stack per byte
@@ -42,23 +39,32 @@ type commandLineParser struct {
 
 // parseCommandPrograms returns the programs that a command line names by path. It returns an error if the line is too
 // long or cannot be parsed.
-func parseCommandPrograms(line string) ([]program, error) { return parsePrograms(line, false) }
-
-// parseActionPrograms is like parseCommandPrograms, but recognizes more spellings.
-func parseActionPrograms(line string) ([]program, error) { return parsePrograms(line, true) }
-
-func parsePrograms(line string, isAction bool) ([]program, error) {
-	// Both variables name the run's temporary folder, which is empty when the line begins.
-	l := &commandLineParser{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}, isAction: isAction}
-	if err := l.parseLine(line); err != nil {
-		return nil, err
-	}
-	return l.programs, nil
+func parseCommandPrograms(line string) ([]program, error) {
+	p := newCommandLineParser()
+	err := p.parseLine(line)
+	return p.programs, err
 }
 
-func (p *commandLineParser) parseLine(line string) error {
+// parseActionPrograms is like parseCommandPrograms, but recognizes more spellings.
+func parseActionPrograms(line actionLine) ([]program, error) {
+	p := newCommandLineParser()
+	p.isAction = true
+	if line.home != "" {
+		p.variables = map[string]string{"HOME": line.home}
+		p.folder = line.home
+	}
+	err := p.parseLine(line.text)
+	return p.programs, err
+}
+
+func newCommandLineParser() *commandLineParser {
+	// Both variables name the run's temporary folder, which is empty when the line begins.
+	return &commandLineParser{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}}
+}
+
+func parseShellSyntax(line string) (*syntax.File, error) {
 	if len(line) > maxLine {
-		return fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
+		return nil, fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
 	}
 	// On some systems /bin/sh is bash, which accepts more than POSIX syntax.
 	file, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(line), "")
@@ -66,7 +72,15 @@ func (p *commandLineParser) parseLine(line string) error {
 		file, err = syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(line), "")
 	}
 	if err != nil {
-		return fmt.Errorf("the shell cannot read it: %w", err)
+		return nil, fmt.Errorf("the shell cannot read it: %w", err)
+	}
+	return file, nil
+}
+
+func (p *commandLineParser) parseLine(line string) error {
+	file, err := parseShellSyntax(line)
+	if err != nil {
+		return err
 	}
 	var first *syntax.CallExpr
 	if len(file.Stmts) > 0 && p.depth == 0 {
@@ -238,7 +252,7 @@ func (p *commandLineParser) addProgramPath(word string, first, direct bool) {
 	if !strings.ContainsRune(word, '/') {
 		return // the shell searches the PATH, which has only system folders
 	}
-	if !first || filepath.IsAbs(word) {
+	if !first || filepath.IsAbs(word) || p.folder != "" {
 		word = p.absolutePath(word)
 	}
 	p.programs = append(p.programs, program{path: word, isFirst: first, isDirect: direct})
@@ -254,116 +268,4 @@ func (p *commandLineParser) absolutePath(word string) string {
 		return word
 	}
 	return filepath.Clean(word)
-}
-
-// expandWord expands a word as the shell would. It returns false if the result is only known at run time.
-func (p *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
-	w := wordText{variables: p.variables}
-	if !w.expandParts(word.Parts, false) {
-		return nil, false
-	}
-	if w.isPattern {
-		if matches, err := p.expandGlob(w.globText.String()); err != nil || len(matches) > 0 {
-			return matches, err == nil
-		}
-	}
-	text := w.text.String()
-	if lit, ok := word.Parts[0].(*syntax.Lit); ok && strings.HasPrefix(lit.Value, "~") {
-		name, rest, _ := strings.Cut(text[1:], "/")
-		if account, err := accounts.User(name); err == nil {
-			text = account.HomeDir + "/" + rest
-		}
-	}
-	if w.isSplit {
-		return strings.Fields(text), true
-	}
-	return []string{text}, true
-}
-
-// expandGlob returns the files that match pattern. To limit the search time, it allows only one wildcard in
-// the directory part.
-func (p *commandLineParser) expandGlob(pattern string) ([]string, error) {
-	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern),
-		"?")+strings.Count(path.Dir(pattern), "[") > 1 {
-		return nil, errors.New("too many patterns")
-	}
-	return filepath.Glob(p.absolutePath(pattern))
-}
-
-// maxWord limits the length of an expanded word, in bytes, like PATH_MAX. Otherwise assignments such as
-// A=$A$A could grow a word exponentially.
-const maxWord = 4096
-
-// wordText accumulates the expansion of one word.
-type wordText struct {
-	variables map[string]string
-	text      strings.Builder
-	globText  strings.Builder // text as a glob pattern, with quoted characters escaped
-	isPattern bool            // the word has an unquoted *, ? or [
-	isSplit   bool            // the word has an unquoted variable, so the shell splits it
-}
-
-// expandParts appends the expansion of parts. It returns false if a part is only known at run time, or the word gets
-// too long.
-func (w *wordText) expandParts(parts []syntax.WordPart, quoted bool) bool {
-	for _, part := range parts {
-		switch part := part.(type) {
-		case *syntax.Lit:
-			w.addLiteral(part.Value, quoted)
-		case *syntax.SglQuoted:
-			if part.Dollar {
-				return false
-			}
-			w.addQuoted(part.Value)
-		case *syntax.DblQuoted:
-			if !w.expandParts(part.Parts, true) {
-				return false
-			}
-		case *syntax.ParamExp:
-			text, known := w.variables[part.Param.Value]
-			if !known || part.Excl || part.Length || part.Width || part.Index != nil ||
-				part.Slice != nil || part.Repl != nil || part.Exp != nil {
-				return false
-			}
-			w.addQuoted(text)
-			w.isSplit = w.isSplit || !quoted
-		default:
-			return false
-		}
-		if w.text.Len() > maxWord {
-			return false
-		}
-	}
-	return true
-}
-
-// addLiteral appends text in which a backslash escapes the next character.
-func (w *wordText) addLiteral(text string, quoted bool) {
-	for i := 0; i < len(text); i++ {
-		c := text[i : i+1]
-		switch {
-		case c == `\` && i+1 < len(text) && (!quoted || strings.Contains("$`\"\\\n", text[i+1:i+2])):
-			i++
-			if text[i] != '\n' {
-				w.addQuoted(text[i : i+1])
-			}
-		case !quoted && strings.Contains("*?[", c):
-			w.isPattern = true
-			w.text.WriteString(c)
-			w.globText.WriteString(c)
-		default:
-			w.addQuoted(c)
-		}
-	}
-}
-
-// addQuoted appends text in which no character is special.
-func (w *wordText) addQuoted(text string) {
-	w.text.WriteString(text)
-	for i := range len(text) {
-		if strings.Contains(`*?[\`, text[i:i+1]) {
-			w.globText.WriteByte('\\')
-		}
-		w.globText.WriteByte(text[i])
-	}
 }

@@ -71,7 +71,7 @@ func TestProgramsOfAnActionAreFoundHoweverTheyAreWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"'" + path + "' x", " \"" + path + "\"", strings.ReplaceAll(path, " ", `\ `), "cd " + dir + " && './a program'"} {
-		if got := findAbsoluteExecutables(line); !slices.Equal(got, []string{path}) {
+		if got := findAbsoluteExecutables(actionLine{text: line}); !slices.Equal(got, []string{path}) {
 			t.Errorf("%q: got %q, want %q", line, got, path)
 		}
 	}
@@ -83,6 +83,11 @@ func FuzzProgramsOfAnyCommandLine(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
+		_, _ = parseActionPrograms(actionLine{text: line, home: "/root"})
+		listLiteralWords(line)
+		if word := findFirstWord(line); word.start > word.end || word.end > uint(len(line)) {
+			t.Errorf("got the first word %+v, want a part of the line", word)
+		}
 		programs, err := parseCommandPrograms(line)
 		if err != nil && len(programs) > 0 {
 			t.Errorf("got %v with %v", programs, err)

@@ -26,6 +26,9 @@ const traceSuffix = ".run"
 // errCutShort is the Result.Err of a run whose trace file was found after a restart.
 var errCutShort = errors.New("cut short: the agent ended during the run, which is not repeated")
 
+// errActionCutShort replaces errCutShort for an action, which continues without the agent under systemd.
+var errActionCutShort = errors.New("the agent stopped first: the action may still run, have finished, or be half done")
+
 // maxLoggedInterruptedRuns is the maximum number of interrupted runs that are logged individually.
 const maxLoggedInterruptedRuns = 10
 
@@ -88,11 +91,15 @@ func (r *Runner) reportCutShortRuns() {
 		for _, w := range handlers {
 			if hashTitle(w.title) == handler {
 				k.Handler, result.counters, result.Program = w.title, w.handlerCounters, w.spec.Program
+				if w.spec.isAction() {
+					result.Err = errActionCutShort
+				}
 				r.noteUnfinished(w, k.Event, begin)
 			}
 		}
 		if result.counters != nil {
 			r.history.add(result)
+			r.failedRuns.noteResult(result)
 		}
 		if r.config.OnCutShort != nil {
 			r.config.OnCutShort(k.Event)

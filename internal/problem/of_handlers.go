@@ -61,6 +61,11 @@ var (
 			"then fire the event again",
 			Here("secgossip handlers runs")),
 	})
+	ActionInterrupted = HandlerIncomplete.withWording(Declaration{
+		Cause: "the agent stopped first, so the action may still run or have finished",
+		Fix: Do("it may still run or have finished, so check its effect before you fire the event again. " +
+			"This advice clears with the next run, or after a day"),
+	})
 )
 
 // Problems with events.

@@ -3,6 +3,7 @@ package netprocess
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -111,6 +112,9 @@ const dropWarningPeriod = time.Hour
 func handlerProblems(h link.Handler, hasValue func(name string) bool, now time.Time) (all []problem.Problem) {
 	shown := h.Record
 	name := "handler " + shown.GetName()
+	if shown.GetAction() {
+		name = fmt.Sprintf("action %s (as %s, no sandbox)", path.Base(shown.GetName()), shown.GetUser())
+	}
 	for _, found := range append([]*link.Error{h.Problem}, h.Warnings...) {
 		if found != nil {
 			p := problem.DeclarationOf(found.Code).New(name, found.Text)
@@ -156,7 +160,9 @@ func failedRunProblems(handler string, h link.Handler, hasValue func(name string
 	if len(outdated) > 0 {
 		all = append(all, problem.HandlerChanged.New(handler, strings.Join(outdated, ", ")))
 	}
-	if len(undone) > 0 {
+	if len(undone) > 0 && h.Record.GetAction() {
+		all = append(all, problem.ActionInterrupted.New(handler, strings.Join(undone, ", ")))
+	} else if len(undone) > 0 {
 		all = append(all, problem.HandlerIncomplete.New(handler, strings.Join(undone, ", ")))
 	}
 	return all

@@ -108,11 +108,17 @@ func lookUpUser(name string) (uid, gid int, err error) {
 // nobodyUID is the uid of DefaultHandlerUser if that account does not exist. Package handler uses the same value.
 const nobodyUID = 65534
 
-// checkDistinctFromHandlers returns an error if a handler or a provider would run as the user of the network
-// process. Package handler reports all other problems with a handler's user.
+// checkDistinctFromHandlers returns an error if a handler, an action or a provider would run as the user of the
+// network process. Package handler reports all other problems with a handler's user.
 func (who Account) checkDistinctFromHandlers(chosen settings.Settings) error {
 	if !who.isOtherUser {
 		return nil
+	}
+	for _, a := range chosen.ListActionsWithUser() {
+		if uid, _, err := lookUpUser(a.User); err == nil && uid == who.uid {
+			return problem.WithFix(fmt.Errorf("action %q: user %q runs the agent's network process, "+
+				"which could then control the action", a.Name, a.User), "choose another user")
+		}
 	}
 	usual := cmp.Or(chosen.HandlerDefaults.User, settings.DefaultHandlerUser)
 	var names []string

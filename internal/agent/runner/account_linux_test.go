@@ -1,10 +1,13 @@
 package runner
 
 import (
+	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
@@ -53,6 +56,22 @@ func TestUIDWithoutAccountIsNoneOfSystemd(t *testing.T) {
 		who, err := dynamicAccount(homedir.Home("/srv/home-" + strconv.Itoa(i)))
 		if err != nil || who.uid <= 60705 || who.uid >= 61184 {
 			t.Fatalf("got the uid %d (%v), want 60706 to 61183", who.uid, err)
+		}
+	}
+}
+
+// Threat L14.
+func TestActionNeverRunsAsTheNetworkProcess(t *testing.T) {
+	network := Account{uid: 4321, isOtherUser: true}
+	for user, want := range map[string]string{"4321": "network process", "4322": "<nil>"} {
+		home := homedir.Home(t.TempDir())
+		check(t, os.WriteFile(home.Config(), []byte("actions: {a: {run: id, user: "+user+"}}"), 0o600))
+		values, err := settings.NewFiles(home, nil).Read()
+		check(t, err)
+		chosen, err := values.Parse()
+		check(t, err)
+		if err := network.checkDistinctFromHandlers(chosen); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("user %s: got %v, want %q", user, err, want)
 		}
 	}
 }

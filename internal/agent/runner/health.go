@@ -6,6 +6,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/settings"
 )
 
 // `systemctl status` shows the state of the agent in one line. The runner sends that line to the service
@@ -40,19 +41,18 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 	default:
 		text = fmt.Sprintf("alone in '%s'", cluster)
 	}
-	switch len(handlers) {
-	case 0:
-		text += ", no handlers"
-	case 1:
-		text += ", 1 handler"
-	default:
-		text += fmt.Sprintf(", %d handlers", len(handlers))
-	}
-	degraded := 0
+	actions, degraded := 0, 0
 	for _, h := range handlers {
+		if settings.IsAction(h.Spec) {
+			actions++
+		}
 		if h.Degraded != "" {
 			degraded++
 		}
+	}
+	text += ", " + formatCount(len(handlers)-actions, "handler")
+	if actions > 0 {
+		text += ", " + formatCount(actions, "action")
 	}
 	if degraded > 0 {
 		text += fmt.Sprintf(" (%d degraded)", degraded)
@@ -64,6 +64,16 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 		text += fmt.Sprintf(" (and %d more: secgossip status)", more)
 	}
 	return text
+}
+
+func formatCount(count int, noun string) string {
+	switch count {
+	case 0:
+		return "no " + noun + "s"
+	case 1:
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
 }
 
 // handleWait logs why the agent's startup is waiting, and notifies the service manager. For an address in use,

@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -322,6 +323,7 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 			o.RemovedCount++
 		default:
 			o.DroppedCount++
+			o.IsPayloadRefused = o.IsPayloadRefused || errors.Is(why, action.ErrPayload)
 		}
 	})
 }

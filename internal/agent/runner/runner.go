@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/systemd"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -102,7 +103,7 @@ func New(home homedir.Home, settings settings.Settings, user Account, log io.Wri
 		file: outcomeFile{path: filepath.Join(r.stateDir.Runner(), "outcomes"), logger: r.logger},
 	}
 	r.progress.file.traceDir = filepath.Join(r.stateDir.Runner(), "unfinished")
-	r.handlers, err = handler.New(handler.Config{
+	config := handler.Config{
 		Specs:         settings.Handlers,
 		Settings:      settings.HandlerDefaults,
 		Private:       r.privatePaths(settings),
@@ -124,7 +125,9 @@ func New(home homedir.Home, settings settings.Settings, user Account, log io.Wri
 		OnDelay:       r.sendQueryDelay,
 		OnResult:      r.progress.noteRunEnded,
 		Logger:        r.logger,
-	})
+	}
+	private.Edit(&config).Home = string(home)
+	r.handlers, err = handler.New(config)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, addMissingProgramHint(err))
 	}

@@ -55,6 +55,7 @@ func encodeHandlerStatus(s handler.Stats) link.Handler {
 		Program: link.TruncateText(s.Spec.Program, link.MaxText), User: link.TruncateText(effectiveHandlerUser(s.Spec.Settings.User), link.MaxName),
 		Running: uint32(s.Running), Waiting: uint32(s.Waiting), Runs: s.Runs, Failures: s.Failures, Dropped: s.Dropped, BySpare: s.BySpare,
 		Degraded: link.TruncateText(s.Degraded, link.MaxText), Layers: encodeLayers(s.Layers), LastRun: timestamp(s.Last),
+		Action: settings.IsAction(s.Spec),
 	}
 	for _, number := range s.WaitsFor {
 		if number < link.MaxHandlers {
@@ -106,66 +107,6 @@ func effectiveHandlerUser(user string) string {
 		return settings.DefaultHandlerUser
 	}
 	return user
-}
-
-// listRuns returns the latest runs that match the request, newest first.
-func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*secgossipv1.Run, _ error) {
-	results := r.handlers.History()
-	if ask.IsFailing {
-		results = failingResults(results)
-	}
-	for i := len(results) - 1; i >= 0 && len(list) < ask.Limit; i-- {
-		res := results[i]
-		if ask.EventID != "" && !strings.EqualFold(ask.EventID, res.Event.EventID) || ask.Handler >= 0 && ask.Handler != res.Handler {
-			continue
-		}
-		list = append(list, r.addLateNote(encodeRun(res)))
-	}
-	return list, nil
-}
-
-// failingResults returns the unresolved failures. For each handler and event name, it returns the latest run
-// if that run failed or has notes. The argument and the result are sorted oldest first.
-func failingResults(results []handler.Result) (failing []handler.Result) {
-	type work struct {
-		handler     int
-		kind, event string
-	}
-	latest := make(map[work]int)
-	of := func(res handler.Result) work { return work{res.Handler, string(res.Event.Kind), res.Event.Name} }
-	for i, res := range results {
-		latest[of(res)] = i
-	}
-	for i, res := range results {
-		if latest[of(res)] == i && res.Handler != handler.RemovedHandler && (!res.Done() || len(res.Notes) > 0) {
-			failing = append(failing, res)
-		}
-	}
-	return failing
-}
-
-func encodeRun(res handler.Result) *secgossipv1.Run {
-	shown := &secgossipv1.Run{
-		Handler: uint32(res.Handler), Program: link.TruncateText(res.Program, link.MaxText),
-		Kind: string(res.Event.Kind), Name: link.TruncateText(res.Event.Name, link.MaxName),
-		EventId: res.Event.EventID, Principal: res.Event.Principal, Text: res.Text,
-		Started: res.Started, ExitCode: int32(res.ExitCode),
-		Begin: timestamp(res.Begin), DurationUs: uint64(max(0, res.Duration.Microseconds())),
-		Stdout: res.Stdout.Bytes(), StdoutOmitted: uint64(res.Stdout.Omitted),
-		Stderr: res.Stderr.Bytes(), StderrOmitted: uint64(res.Stderr.Omitted),
-	}
-	shown.Notes = truncateNotes(res.Notes)
-	if res.Err != nil {
-		shown.Error = link.TruncateText(res.Err.Error(), link.MaxText)
-	}
-	return shown
-}
-
-func truncateNotes(notes []string) (shown []string) {
-	for _, note := range notes[:min(len(notes), maxNotes)] {
-		shown = append(shown, link.TruncateText(note, link.MaxText))
-	}
-	return shown
 }
 
 // degradedText lists the degraded handlers for the startup banner.

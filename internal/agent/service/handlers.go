@@ -36,7 +36,7 @@ func (s *service) ListHandlers(
 	if err != nil {
 		return nil, runnerUnavailableError(err)
 	}
-	out := new(secgossipv1.ListHandlersResponse)
+	out := &secgossipv1.ListHandlersResponse{Restart: answer.Restart}
 	for _, h := range answer.Handlers {
 		out.Handlers = append(out.Handlers, h.Record)
 	}
@@ -55,7 +55,7 @@ func runnerUnavailableError(err error) error {
 
 // maxListedRuns is the default and maximum number of listed runs. With 128 KiB of output per run, the response
 // fits into the 4 MiB that a client accepts.
-const maxListedRuns = 20
+const maxListedRuns = link.DefaultRuns
 
 // ListRuns lists the latest handler runs, newest first.
 func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {

@@ -68,7 +68,7 @@ func decodeFile(path string, content []byte) (Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := decoder{path: path}
+	d := decoder{path: path, lines: bytes.Split(content, []byte("\n"))}
 	values := d.decodeMapping(root, new(Settings).keys(), "settings, KEY: VALUE")
 	if len(d.mistakes) == 0 {
 		return values, nil
@@ -101,7 +101,9 @@ func parseRootNode(content []byte) (*yaml.Node, error) {
 	if plain := codeFencePattern().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
 		return parseRootNode(plain)
 	}
-	return nil, errors.New(formatMistakes(explainSyntaxError(content, err)))
+	mistakes := explainSyntaxError(content, err)
+	adviseBlocks(bytes.Split(content, []byte("\n")), mistakes)
+	return nil, errors.New(formatMistakes(mistakes))
 }
 
 // mistake is a single error in a settings file.

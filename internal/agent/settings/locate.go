@@ -83,6 +83,12 @@ func (s Settings) locationsByQuotedValue() map[string]location {
 		add(spec.Name, entry.items.locationOf("run"))
 		addItems(entry.items, "user", "client", "writable", "readable")
 	}
+	for _, entry := range s.values.itemsOf("actions") {
+		if entry.isMapping {
+			add(entry.key, entry.place)
+			add(actionPrefix+entry.key, entry.place)
+		}
+	}
 	delete(places, `""`)
 	return places
 }

@@ -50,3 +50,8 @@ func TestManualListsTheSettingsOfAHandler(t *testing.T) {
 		}
 	}
 }
+
+func TestManualListsTheSettingsOfAnAction(t *testing.T) {
+	listed := pages.FirstColumn(t, "../../../docs/reference/handlers.md", "## Actions")
+	pages.Compare(t, "settings", listed, namesOf(new(actionEntry).keys()))
+}

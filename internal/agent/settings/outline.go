@@ -3,6 +3,7 @@ package settings
 import (
 	"fmt"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
@@ -10,43 +11,66 @@ import (
 // Outline holds the parts of one settings file that a laptop can check without the host.
 type Outline struct {
 	Definitions []Definition
+	// Requests has the names of the actions that the entries of handlers list.
+	Requests []string
 	// Unfiltered has the names of the entries with `run` and without `on`, which run for every event.
 	Unfiltered []string
+	// Triggers has the filters of the actions with `on`.
+	Triggers []Trigger
 }
 
 // Definition is a single setting, a tag or an action. A later file replaces a definition with the same label.
 type Definition struct {
-	Label       string // such as `handler-timeout` or `"role" in tag`
-	Text        string
-	IsRequested bool // for an action: an entry of the same file lists it
+	Label     string // such as `handler-timeout` or `"role" in tag`
+	Text      string
+	Action    string // the name, if the definition is an action
+	IsMapping bool   // the action is a mapping, which no file may replace
+}
+
+// Trigger is an event or a query that starts an action.
+type Trigger struct {
+	Filter     handler.Filter
+	HasSigners bool
 }
 
 // ReadOutline returns the outline of a settings file. It ignores mistakes, which the check of a host reports.
-func ReadOutline(fileName string, content []byte) (outline Outline) {
+func ReadOutline(fileName string, content []byte) Outline {
 	text, _ := textfile.Decode(content)
 	values, _ := decodeFile(fileName, text)
-	isRequested := make(map[string]bool)
+	outline := Outline{Definitions: values.listDefinitions()}
 	for _, entry := range values.itemsOf("handlers") {
-		for _, action := range entry.items.itemsOf("actions").split(scalar.SplitWords) {
-			isRequested[scalar.Trim(action.text)] = true
+		for _, request := range entry.items.itemsOf("actions").split(scalar.SplitWords) {
+			outline.Requests = append(outline.Requests, request.text)
 		}
 		name := entry.items.Text("name")
-		if name != "" && entry.items.Text("run") != "" && len(entry.items.itemsOf("on")) == 0 {
+		if name != "" && entry.items.Text("run") != "" && !entry.items.hasKey("on") {
 			outline.Unfiltered = append(outline.Unfiltered, name)
 		}
 	}
-	for _, k := range new(Settings).keys() {
-		for _, item := range values.itemsOf(k.name) {
-			definition := Definition{Label: k.name, Text: scalar.Trim(item.text)}
-			switch k.kind {
-			case List, handlerList: // later files add to a list
-				continue
-			case Table:
-				definition.Label = fmt.Sprintf("%q in %s", item.key, k.name)
-				definition.IsRequested = k.name == "actions" && isRequested[item.key]
-			}
-			outline.Definitions = append(outline.Definitions, definition)
+	for _, item := range values.itemsOf("actions") {
+		entry, _ := parseAction(item, ignoreProblem)
+		for _, filter := range entry.filters {
+			outline.Triggers = append(outline.Triggers, Trigger{filter, entry.signers != ""})
 		}
 	}
 	return outline
+}
+
+func (v Values) listDefinitions() (definitions []Definition) {
+	for _, k := range new(Settings).keys() {
+		if k.kind == List || k.kind == handlerList {
+			continue // later files add to a list
+		}
+		for _, item := range v.itemsOf(k.name) {
+			definition := Definition{Label: k.name, Text: scalar.Trim(item.text), IsMapping: item.isMapping}
+			if k.kind == Table {
+				definition.Label = fmt.Sprintf("%q in %s", item.key, k.name)
+			}
+			if k.name == "actions" {
+				definition.Action = item.key
+			}
+			definitions = append(definitions, definition)
+		}
+	}
+	return definitions
 }

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/parse/textfile"
@@ -11,7 +12,7 @@ import (
 func ListProtectedPrograms(fileName string, content []byte, programs []string) (protected []string) {
 	text, _ := textfile.Decode(content)
 	values, _ := decodeFile(fileName, text)
-	for _, entry := range values.itemsOf("handlers") {
+	for _, entry := range slices.Concat(values.itemsOf("handlers"), values.itemsOf("actions")) {
 		if entry.items.Text("signers") == "" {
 			continue
 		}

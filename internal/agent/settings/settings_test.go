@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -66,10 +67,13 @@ func mustParse(t *testing.T, texts ...string) Settings {
 	return s
 }
 
+// withAllFields makes cmp.Diff compare unexported fields too.
+var withAllFields = cmp.Exporter(func(reflect.Type) bool { return true })
+
 // diffSettings compares all fields except the source values.
 func diffSettings(want, got Settings) string {
 	want.values, got.values = nil, nil
-	return cmp.Diff(want, got, cmp.AllowUnexported(Settings{}), cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.AddrPort{}))
+	return cmp.Diff(want, got, withAllFields, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.AddrPort{}))
 }
 
 // checkSameMeaning fails if the values have other settings or problems than the file plain.

@@ -49,6 +49,18 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	return append(findNoBreakSpaces(content), found)
 }
 
+// inlineCommandPattern matches the key run with a command on the same line.
+var inlineCommandPattern = pattern.New(`\brun:\s+[^\s|]`)
+
+// adviseBlocks adds blockHint to each mistake in a line with a command, whose punctuation YAML often misreads.
+func adviseBlocks(lines [][]byte, mistakes []mistake) {
+	for i, m := range mistakes {
+		if m.line >= 1 && m.line <= len(lines) && inlineCommandPattern().Match(lines[m.line-1]) {
+			mistakes[i].description += "; for a command, " + blockHint
+		}
+	}
+}
+
 // settingLinePattern matches a line of the form "key: value" or "key=value". It captures the key, the
 // separator, the following spaces and the value.
 var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)

@@ -23,6 +23,8 @@ type Value struct {
 	place location // zero for a flag
 	file  string   // path of the settings file; empty for a flag and for an item
 	items Values   // a setting with a single value has one item
+
+	isMapping bool // the item is an action whose items are its keys
 }
 
 // Add returns v with the texts of a command-line flag appended under key.
@@ -61,6 +63,11 @@ func (v Values) itemsOf(key string) (items Values) {
 	return items
 }
 
+// hasKey reports whether a source has the key, even without an item.
+func (v Values) hasKey(key string) bool {
+	return slices.ContainsFunc(v, func(value Value) bool { return value.key == key })
+}
+
 // Text returns the last text of a key without surrounding spaces, or "" if the key is not set.
 func (v Values) Text(key string) string { return scalar.Trim(v.itemsOf(key).lastValue().text) }
 
@@ -97,7 +104,7 @@ func (v Values) Parse() (Settings, error) {
 	v.parseKeys(s.keys(), noteAt)
 	note("advertise", secgossip.CheckAdvertise(s.AdvertisedAddresses()))
 	note("tag", secgossip.CheckTags(s.Tags))
-	note("actions", handler.Settings{Actions: s.actions}.Check())
+	note("actions", handler.Settings{Actions: s.ActionCommands()}.Check())
 	note("unlock-passphrase-file", s.Unlock.Check())
 	if count := len(s.Providers()); count > link.MaxProviders {
 		note("retry-join", fmt.Errorf("retry-join: %d programs to ask for addresses: at most %d", count, link.MaxProviders))

@@ -1,8 +1,7 @@
-// Package action implements actions: commands from the operator's settings that a confined handler may ask
-// the agent to run.
+// Package action implements actions: fixed commands from the operator's settings that run outside the sandbox.
 //
-// An action is not confined and has all privileges of the agent's user. A handler can therefore only send the
-// name of an action, and the agent's settings map that name to a command.
+// An action has all privileges of its user, so it never receives data. A client can only fire its event. A handler can
+// only send its name, and the agent's settings map that name to a command.
 //
 // The agent creates a Socket for each run. The socket has no path and is reachable only through the
 // descriptor number Descriptor, which only the run has. The run calls Ask, and the agent calls Action.Run.
@@ -13,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -25,8 +25,22 @@ const Descriptor = 50
 // Action is an operator's command and the name by which handlers request it.
 type Action struct {
 	Name string
-	Line string // command line for /bin/sh -c
+	Line string // command for a shell
+
+	// User is empty if the settings define the action as a text. Such an action runs with /bin/sh as the agent's user,
+	// and the following fields do not apply.
+	User      string
+	Timeout   time.Duration
+	MaxAnswer int    // maximum size of Report.Answer; 0 unless the action answers queries
+	LockFile  string // file whose lock excludes other runs of the action
+	Script    string // file that the agent's user opens for the command as ScriptPath; usually empty
 }
+
+// HasUser reports whether the settings define the action as a mapping, which requires a user.
+func (a Action) HasUser() bool { return a.User != "" }
+
+// ScriptPath is the path at which a command finds Action.Script.
+const ScriptPath = "/proc/self/fd/3"
 
 const (
 	maxName    = 64
@@ -63,6 +77,9 @@ func NotCompleted(why string) Outcome {
 // ErrForbidden is the error for an Outcome with Forbidden set.
 var ErrForbidden = problem.WithFix(errors.New("its handler may not ask for it"),
 	"add it to actions in the handler's settings")
+
+// ErrPayload is returned if an event for an action has a payload. Otherwise "maintenance off" would start maintenance.
+var ErrPayload = errors.New("an action takes no payload")
 
 // ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")

@@ -19,8 +19,9 @@ import (
 // If askVariable is set, the test binary requests the action with that name. If runVariable is set, it acts
 // as an agent that runs that command.
 const (
-	askVariable = "TEST_ASK"
-	runVariable = "TEST_RUN"
+	askVariable  = "TEST_ASK"
+	runVariable  = "TEST_RUN"
+	userVariable = "TEST_USER" // the user for runVariable
 )
 
 func TestMain(m *testing.M) {
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	if line := os.Getenv(runVariable); line != "" {
-		Action{Line: line}.runAsChild(context.Background())
+		Action{Line: line, User: os.Getenv(userVariable), LockFile: "lock"}.runAsChild(context.Background())
 		os.Exit(0)
 	}
 	os.Exit(m.Run())
@@ -241,15 +242,17 @@ func TestActionInheritsOnlyTheAgentsUser(t *testing.T) {
 		"ls /proc/self/fd | wc -l": "4\n", // 0 to 2, and the folder that ls reads
 		"yes | head -c 100000":     strings.Repeat("y\n", maxOutput/2),
 	} {
-		outcome, output := Action{Line: line}.runAsChild(t.Context())
+		report := Action{Line: line}.runAsChild(t.Context())
+		outcome, output := report.Outcome, report.Output
 		if outcome != (Outcome{}) || string(output) != want {
 			t.Errorf("%s: %+v, %.100q, want %.100q", line, outcome, output, want)
 		}
 	}
-	if outcome, _ := (Action{Line: "exit 3"}).runAsChild(t.Context()); outcome != (Outcome{ExitCode: 3}) {
+	if outcome := (Action{Line: "exit 3"}).runAsChild(t.Context()).Outcome; outcome != (Outcome{ExitCode: 3}) {
 		t.Errorf("got %+v, want 3", outcome)
 	}
-	if outcome, _ := (Action{Line: "kill -9 $$"}).runAsChild(t.Context()); !strings.Contains(outcome.Problem, "killed") {
+	outcome := Action{Line: "kill -9 $$"}.runAsChild(t.Context()).Outcome
+	if !strings.Contains(outcome.Problem, "killed") {
 		t.Errorf("got %+v, want the signal", outcome)
 	}
 }
@@ -288,7 +291,8 @@ func TestActionEndsAtItsLimitAndWithItsAgent(t *testing.T) {
 		cancel()
 		waitUntil(t, gone(pid))
 	}()
-	if outcome, _ := (Action{Line: fmt.Sprintf(child, pidFile)}).runAsChild(ctx); !strings.Contains(outcome.Problem, "the agent is stopping") {
+	outcome := Action{Line: fmt.Sprintf(child, pidFile)}.runAsChild(ctx).Outcome
+	if !strings.Contains(outcome.Problem, "the agent is stopping") {
 		t.Errorf("got %+v", outcome)
 	}
 	<-over
@@ -329,7 +333,7 @@ func TestActionCanCleanUpBeforeItIsKilled(t *testing.T) {
 		}
 	}()
 	line := fmt.Sprintf("trap 'rmdir %[1]s; exit 0' TERM; mkdir %[1]s; while :; do sleep 0.05; done", lock)
-	outcome, _ := Action{Line: line}.runAsChild(ctx)
+	outcome := Action{Line: line}.runAsChild(ctx).Outcome
 	if _, err := os.Stat(lock); err == nil || !strings.HasPrefix(outcome.Problem, "killed") {
 		t.Errorf("lock exists: %t, outcome %+v; want no lock, and an action that was killed", err == nil, outcome)
 	}
@@ -342,7 +346,8 @@ func TestServiceOfAnActionCanKeepWriting(t *testing.T) {
 	dir := t.TempDir()
 	line := "cd " + dir + "; (for i in $(seq 3000); do test -e go && break; sleep 0.01; done; " +
 		"head -c 1000000 /dev/zero && touch alive) & echo started"
-	outcome, output := Action{Line: line}.runAsChild(t.Context())
+	report := Action{Line: line}.runAsChild(t.Context())
+	outcome, output := report.Outcome, report.Output
 	if outcome != (Outcome{}) || string(output) != "started\n" {
 		t.Fatalf("got %+v and %q, want success and the first line", outcome, output)
 	}

@@ -28,9 +28,12 @@ func (*Socket) Close() {}
 func Ask(context.Context, string) (Outcome, error) { return Outcome{}, ErrNone }
 
 // Run returns an outcome that reports the unsupported platform.
-func (Action) Run(context.Context, time.Duration, <-chan struct{}) (Outcome, []byte) {
-	return NotCompleted(errUnsupported.Error()), nil
+func (Action) Run(context.Context, time.Duration, <-chan struct{}) Report {
+	return NotRun(errUnsupported.Error())
 }
+
+// AwaitIdle returns nil, because no action runs on this platform.
+func (Action) AwaitIdle(context.Context) error { return nil }
 
 // Main does nothing.
 func Main() {}

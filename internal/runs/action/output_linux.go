@@ -11,48 +11,77 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
-const (
-	maxOutput = 4 << 10
-	// outputWaitTimeout is how long to wait for output after a command has exited. A service that the command
-	// started may keep the pipe open forever.
-	outputWaitTimeout = time.Second
-)
+// outputWaitTimeout is how long to wait for output after a command has exited. A service that the command
+// started may keep the pipe open forever.
+const outputWaitTimeout = time.Second
 
-// runAndCollect runs cmd and returns the end of its output. A process that cmd leaves in the background can keep
-// writing, and its later output is discarded.
-func runAndCollect(cmd *exec.Cmd) ([]byte, error) {
+// outputPipe copies an output stream of a command to a writer.
+type outputPipe struct {
+	reader, writer *os.File
+	target         io.Writer
+	copyErrCh      chan error
+}
+
+// openOutputPipe starts to copy a new pipe to target. owner is nil for the current user. The caller must call finish.
+func openOutputPipe(target io.Writer, owner *syscall.Credential) (*outputPipe, error) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer reader.Close()
-	var output tailBuffer
-	copied := make(chan error)
-	go func() {
-		_, err := io.Copy(&output, reader)
-		copied <- err
-	}()
-	cmd.Stdout, cmd.Stderr = writer, writer
-	err = cmd.Run()
-	writer.Close()
-	_ = reader.SetReadDeadline(time.Now().Add(outputWaitTimeout))
-	if errors.Is(<-copied, os.ErrDeadlineExceeded) && discardOutput(reader) != nil {
-		note := problem.JoinFix("a background process dies at its next output", "redirect its output")
-		_, _ = io.WriteString(&output, "\n"+note+"\n")
+	if owner != nil {
+		_ = writer.Chown(int(owner.Uid), int(owner.Gid)) // only a command that opens /dev/stderr needs this
 	}
-	return output.text, err
+	p := &outputPipe{reader: reader, writer: writer, target: target, copyErrCh: make(chan error)}
+	go func() {
+		_, err := io.Copy(target, reader)
+		p.copyErrCh <- err
+	}()
+	return p, nil
+}
+
+// finish waits for the remaining output. A process that the command leaves in the background can keep writing, and
+// its later output is discarded.
+func (p *outputPipe) finish() {
+	defer p.reader.Close()
+	p.writer.Close()
+	_ = p.reader.SetReadDeadline(time.Now().Add(outputWaitTimeout))
+	if errors.Is(<-p.copyErrCh, os.ErrDeadlineExceeded) && discardOutput(p.reader) != nil {
+		note := problem.JoinFix("a background process dies at its next output", "redirect its output")
+		_, _ = io.WriteString(p.target, "\n"+note+"\n")
+	}
+}
+
+// runAndCollect runs cmd, and passes its process id to onStart. If stdout equals stderr, the streams share one pipe.
+func runAndCollect(cmd *exec.Cmd, onStart func(pid int), stdout, stderr io.Writer) error {
+	outPipe, err := openOutputPipe(stdout, cmd.SysProcAttr.Credential)
+	if err != nil {
+		return err
+	}
+	defer outPipe.finish()
+	errPipe := outPipe
+	if stderr != stdout {
+		errPipe, err = openOutputPipe(stderr, cmd.SysProcAttr.Credential)
+		if err != nil {
+			return err
+		}
+		defer errPipe.finish()
+	}
+	cmd.Stdout = outPipe.writer
+	cmd.Stderr = errPipe.writer
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	onStart(cmd.Process.Pid)
+	return cmd.Wait()
 }
 
 // discardOutput starts a process that reads pipe until its last writer exits. Without a reader, SIGPIPE would kill a
-// service at its next line. The process has its own session, because the service may outlive this process.
+// service at its next line.
 func discardOutput(pipe *os.File) error {
-	cmd := exec.Command("/bin/sh", "-c", "command -v cat && { cat <&3 & }")
-	cmd.Dir, cmd.Env, cmd.ExtraFiles = "/", []string{pathVariable}, []*os.File{pipe}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := syscall.SetNonblock(int(pipe.Fd()), false); err != nil {
 		return err
 	}
-	return cmd.Run()
+	return newHelperCommand("command -v cat && { cat <&3 & }", pipe).Run()
 }
 
 // tailBuffer is a writer that keeps the last maxOutput bytes.

@@ -3,6 +3,7 @@ package action
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"os/user"
@@ -30,61 +31,90 @@ func newEnvironment() []string {
 	return []string{pathVariable, "HOME=" + home, "LANG=C.UTF-8"}
 }
 
-// Run runs an action without input, and returns its outcome and the end of its output. After limit, the
+// Run runs an action without input, and returns its report. After limit, the
 // command gets SIGTERM, and SIGKILL after graceTime. Processes in their own session, such as services, survive.
 //
-// If systemd started this process as root, the command runs as a separate service with full root privileges
-// and survives this process. Otherwise it has the privileges of this process, and is killed when this process
+// If systemd started this process as root, the command runs as a separate service without the limits of its unit
+// and survives this process. Otherwise it has the limits of this process, and is killed when this process
 // or ctx ends. The caller closes stopping when this process is about to end. The cause ErrCancelled ends the command
 // in both cases.
-func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (Outcome, []byte) {
+func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan struct{}) Report {
 	var refused []byte
 	if isRootSystemdService() {
-		r, err := a.runAsService(ctx, limit, stopping)
+		report, err := a.runAsService(ctx, limit, stopping)
 		if err == nil {
-			return r.Outcome, r.Output
+			return report
 		}
 		if !errors.Is(err, errNotStarted) {
-			return NotCompleted(err.Error()), nil
+			return Report{Outcome: NotCompleted(err.Error())}
 		}
 		refused = []byte(err.Error() + "\n")
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	outcome, output := a.runAsChild(ctx)
-	return outcome, append(refused, output...)
+	report := a.runAsChild(ctx)
+	report.Output = append(refused, report.Output...)
+	return report
 }
 
 // runAsChild runs an action as a child of this process, until ctx ends.
-func (a Action) runAsChild(ctx context.Context) (Outcome, []byte) {
+func (a Action) runAsChild(ctx context.Context) Report {
+	if err := setCloseOnExec(); err != nil {
+		return NotRun("not run: " + err.Error())
+	}
+	if a.HasUser() {
+		return a.runAsUser(ctx)
+	}
+	output := new(tailBuffer)
+	report := runCommand(ctx, newShellCommand(ctx, "/bin/sh", "-c", a.Line), func(int) {}, output, output)
+	report.Output = output.text
+	return report
+}
+
+// newShellCommand returns the command for an action of the current user.
+func newShellCommand(ctx context.Context, shell, options, line string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, shell, options, line)
+	cmd.Dir = "/"
+	cmd.Env = newEnvironment()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
+
+// newHelperCommand returns a shell that gets file as descriptor 3. It has its own session, because it may have to
+// outlive this process.
+func newHelperCommand(script string, file *os.File) *exec.Cmd {
+	cmd := exec.Command("/bin/sh", "-c", script)
+	cmd.Dir = "/"
+	cmd.Env = []string{pathVariable}
+	cmd.ExtraFiles = []*os.File{file}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return cmd
+}
+
+// runCommand calls runAndCollect, and returns a report without output. ctx is the context of cmd.
+func runCommand(ctx context.Context, cmd *exec.Cmd, onStart func(pid int), stdout, stderr io.Writer) Report {
 	// Lock the thread, because the kernel sends Pdeathsig when the parent thread ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := setCloseOnExec(); err != nil {
-		return NotCompleted("not run: " + err.Error()), nil
-	}
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
-	cmd.Dir, cmd.Env = "/", newEnvironment()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	isTerminated := false // needs no lock, because cmd.Run returns only after cmd.Cancel has returned
+	isTerminated := false // needs no lock, because cmd.Wait returns only after cmd.Cancel has returned
 	cmd.Cancel = func() error {
 		isTerminated = terminateGroup(cmd.Process.Pid)
 		return nil
 	}
-	output, err := runAndCollect(cmd)
+	err := runAndCollect(cmd, onStart, stdout, stderr)
 	switch state := cmd.ProcessState; {
 	case state == nil:
-		return NotCompleted("not run: " + err.Error()), nil
+		return NotRun("not run: " + err.Error())
 	case state.Exited() && !isTerminated:
-		return Outcome{ExitCode: state.ExitCode()}, output
+		return Report{Outcome: Outcome{ExitCode: state.ExitCode()}}
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return NotCompleted("killed: it took too long"), output
+		return Report{Outcome: NotCompleted("killed: it took too long, and may be half done"), Ending: TimedOut}
 	case context.Cause(ctx) == ErrCancelled, context.Cause(ctx) == errServiceStopped:
-		return NotCompleted(context.Cause(ctx).Error()), output
+		return Report{Outcome: NotCompleted(context.Cause(ctx).Error())}
 	case ctx.Err() != nil:
-		return NotCompleted("killed: the agent is stopping"), output
+		return Report{Outcome: NotCompleted("killed: the agent is stopping"), Ending: Interrupted}
 	}
-	return NotCompleted("ended by a signal: " + err.Error()), output
+	return Report{Outcome: NotCompleted("ended by a signal: " + err.Error())}
 }
 
 // terminateGroup sends SIGTERM to a process group, and SIGKILL if the group still exists after graceTime. It reports

@@ -2,6 +2,7 @@ package action
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -39,6 +41,9 @@ type serviceOrder struct {
 	Limit time.Duration
 	ID    string // equals orderIDVariable of the service; empty if the agent is of an earlier release
 
+	// AsUser is an action with a user, which runs in place of Line.
+	AsUser *Action `json:",omitempty"`
+
 	// CancelFD is the agent's descriptor of a pipe. A byte in that pipe ends the command. An earlier release omits it.
 	CancelFD int `json:",omitempty"`
 }
@@ -48,14 +53,22 @@ type serviceOrder struct {
 // is not an argument, because earlier releases refuse additional arguments.
 const orderIDVariable = "SECGOSSIP_ORDER_ID"
 
-// serviceReport is the service's reply to an order.
-type serviceReport struct {
-	Outcome Outcome
-	Output  []byte // the last maxOutput bytes
+// tooOldLine is the Line of an order for an action with a user.
+const tooOldLine = "echo the installed secgossip is too old for this action; exit 126"
+
+// newOrder returns the order for a run. Threat L14: after a downgrade, the earlier program ignores AsUser and runs
+// Line as root. So Line must not hold the command of an action with a user.
+func (a Action) newOrder(limit time.Duration, cancelFD int) serviceOrder {
+	order := serviceOrder{Line: a.Line, Limit: limit, ID: rand.Text(), CancelFD: cancelFD}
+	if a.HasUser() {
+		order.Line = tooOldLine
+		order.AsUser = &a
+	}
+	return order
 }
 
 const (
-	maxReport = maxOutcome + 2*maxOutput // base64 expands three bytes to four
+	maxReport = 2 << 20 // fits an answer of 1 MiB and both streams in base64
 	orderName = "secgossip-action"
 
 	// startMark precedes the report. The service writes it before it starts the command, so only an empty pipe proves
@@ -88,27 +101,27 @@ var errServiceStopped = errors.New("killed: systemd has stopped it")
 // action and still waits for the report.
 func (a Action) runAsService(
 	ctx context.Context, limit time.Duration, stopping <-chan struct{},
-) (serviceReport, error) {
+) (Report, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return Report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	var cancelPipe [2]int
 	if err := unix.Pipe2(cancelPipe[:], unix.O_CLOEXEC); err != nil {
-		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return Report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	defer unix.Close(cancelPipe[0]) // after the order is closed; see openCancelPipe
 	cancels := os.NewFile(uintptr(cancelPipe[1]), "cancellation of an action")
 	defer cancels.Close()
-	order := serviceOrder{Line: a.Line, Limit: limit, ID: rand.Text(), CancelFD: cancelPipe[0]}
+	order := a.newOrder(limit, cancelPipe[0])
 	orders, err := writeOrder(order)
 	if err != nil {
-		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return Report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		unix.Close(orders)
-		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return Report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	reports := os.NewFile(uintptr(pipe[0]), "report of an action")
 	defer reports.Close()
@@ -140,29 +153,39 @@ func (a Action) runAsService(
 		strings.ReplaceAll(program, "$", "$$"), serviceArgument,
 		strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
 	start.WaitDelay = outputWaitTimeout
+	awaitReport := readInBackground(reports)
 	// Systemd-run may fail although the action runs, so only the report counts.
 	output, startErr := start.CombinedOutput()
 	unix.Close(orders)
 	unix.Close(pipe[1])
-	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // blocks until the service closes the pipe
+	text, err := awaitReport() // blocks until the service closes the pipe
 	text, hasStarted := bytes.CutPrefix(text, []byte(startMark))
-	var r serviceReport
+	var r Report
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return serviceReport{}, errors.New("systemd did not report the end of the action in time")
+		return Report{}, errors.New("systemd did not report the end of the action in time")
 	case ctx.Err() != nil && (err != nil || len(text) == 0):
-		return serviceReport{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
+		const why = "the agent is stopping and does not wait: the action may still run, or may have finished"
+		return Report{Outcome: NotCompleted(why), Ending: Interrupted}, nil
 	case err != nil:
-		return serviceReport{}, fmt.Errorf("waiting for the report of systemd: %w", err)
+		return Report{}, fmt.Errorf("waiting for the report of systemd: %w", err)
 	case len(text) == 0 && hasStarted:
-		return serviceReport{}, errors.New("its service was killed, so its result is unknown")
+		return Report{}, errors.New("its service was killed, so its result is unknown")
 	case len(text) == 0:
-		return serviceReport{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(output)), startErr)
+		return Report{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(output)), startErr)
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
-		return serviceReport{}, fmt.Errorf("the report of systemd: %w", err)
+		return Report{}, fmt.Errorf("the report of systemd: %w", err)
 	}
 	return r, nil
+}
+
+// readInBackground reads a report while systemd-run is still running, because a large report fills the pipe. The caller
+// must call await.
+func readInBackground(reports io.Reader) (await func() ([]byte, error)) {
+	await = sync.OnceValues(func() ([]byte, error) { return io.ReadAll(io.LimitReader(reports, maxReport)) })
+	go await()
+	return await
 }
 
 // writeOrder returns the descriptor of a memory file that contains o.
@@ -235,9 +258,8 @@ func runService(agent, orders, reports string) error {
 	if _, err := to.WriteString(startMark); err != nil && !errors.Is(err, syscall.EPIPE) {
 		return err
 	}
-	var r serviceReport
-	r.Outcome, r.Output = Action{Line: o.Line}.runAsChild(ctx)
-	text, err := json.Marshal(r)
+	ordered := cmp.Or(o.AsUser, &Action{Line: o.Line})
+	text, err := json.Marshal(ordered.runAsChild(ctx))
 	if err == nil {
 		_, err = to.Write(text)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // serveOrder calls runService in this process for the descriptor orders, and returns the report.
-func serveOrder(t *testing.T, orders int) (serviceReport, error) {
+func serveOrder(t *testing.T, orders int) (Report, error) {
 	t.Helper()
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -29,7 +29,7 @@ func serveOrder(t *testing.T, orders int) (serviceReport, error) {
 	if readErr != nil {
 		t.Fatal(readErr)
 	}
-	var r serviceReport
+	var r Report
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &r); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 		"echo done; exit 3":             "3 done\n",
 		"yes | head -c 100000":          "0 " + strings.Repeat("y\n", maxOutput/2),
 		"head -c 10000 /dev/zero":       "0 " + strings.Repeat("\x00", maxOutput),
-		"echo begun; exec sleep 100000": "-1 begun\nkilled: it took too long",
+		"echo begun; exec sleep 100000": "-1 begun\nkilled: it took too long, and may be half done",
 	} {
 		limit := time.Minute
 		if strings.Contains(line, "sleep") {
@@ -179,7 +179,7 @@ func TestCancelEndsAnActionThatSystemdRuns(t *testing.T) {
 	mark := filepath.Join(t.TempDir(), "begun")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	reports := make(chan serviceReport)
+	reports := make(chan Report)
 	go func() {
 		line := "echo begun; touch " + mark + "; exec sleep 30"
 		r, _ := Action{Name: "x", Line: line}.runAsService(ctx, time.Minute, nil)

@@ -8,7 +8,10 @@ import (
 )
 
 func TestOutputKeepsBothEnds(t *testing.T) {
-	for _, size := range []int{0, 1, KeptSize - 1, KeptSize, KeptSize + 1, 2*KeptSize - 1, 2 * KeptSize, 2*KeptSize + 1, 3*KeptSize + 7, 10 * KeptSize} {
+	for _, size := range []int{
+		0, 1, KeptSize - 1, KeptSize, KeptSize + 1,
+		2*KeptSize - 1, 2 * KeptSize, 2*KeptSize + 1, 3*KeptSize + 7, 10 * KeptSize,
+	} {
 		for _, step := range []int{1, 7, 4096, KeptSize, 5 * KeptSize} {
 			if step == 1 && size > 3*KeptSize {
 				continue // slow, and covers nothing new
@@ -29,7 +32,8 @@ func TestOutputKeepsBothEnds(t *testing.T) {
 			wantHead := written[:min(size, KeptSize)]
 			wantTail := written[max(len(wantHead), size-KeptSize):]
 			if !bytes.Equal(out.Head, wantHead) || !bytes.Equal(out.Tail, wantTail) {
-				t.Errorf("%d bytes in steps of %d: head of %d and tail of %d bytes are not the two ends", size, step, len(out.Head), len(out.Tail))
+				t.Errorf("%d bytes in steps of %d: head of %d and tail of %d bytes are not the two ends",
+					size, step, len(out.Head), len(out.Tail))
 			}
 			if got, want := out.Omitted, int64(size-len(wantHead)-len(wantTail)); got != want {
 				t.Errorf("%d bytes in steps of %d: omitted %d, want %d", size, step, got, want)
@@ -45,7 +49,8 @@ func TestTruncatedOutputIsMarked(t *testing.T) {
 	if got := (Output{Head: []byte("ab"), Tail: []byte("cd")}).String(); got != "abcd" {
 		t.Errorf("whole output prints as %q", got)
 	}
-	if got := (Output{Head: []byte("ab"), Tail: []byte("cd"), Omitted: 5}).String(); !strings.Contains(got, "5 bytes omitted") {
+	got := Output{Head: []byte("ab"), Tail: []byte("cd"), Omitted: 5}.String()
+	if !strings.Contains(got, "5 bytes omitted") {
 		t.Errorf("cut output prints as %q", got)
 	}
 }

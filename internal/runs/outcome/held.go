@@ -30,6 +30,9 @@ func (b *Book) AnswerHeld(question []byte) ([]byte, error) {
 	if b.Lookup(ID(question)).IsUnlisted {
 		notes[1] = 1
 	}
+	if b.Lookup(ID(question)).IsPayloadRefused {
+		notes[2] = 1
+	}
 	return cose.Marshal(append(all, notes))
 }
 
@@ -40,14 +43,17 @@ func DecodeWaitAnswer(answer []byte) (Outcome, error) {
 	if err := cose.Unmarshal(answer, &all); err != nil {
 		return Outcome{}, err
 	}
-	hasNotes, isUnlisted := true, false
+	notes := answerEntry{1, 0, 0}
 	if len(all) == 3 {
-		all, hasNotes, isUnlisted = all[:2], all[2][0] > 0, all[2][1] > 0
+		notes = all[2]
+		all = all[:2]
 	}
 	outcomes, err := decodeEntries(all, 1)
 	if err != nil {
 		return Outcome{}, err
 	}
-	outcomes[0].HasNotes, outcomes[0].IsUnlisted = hasNotes, isUnlisted
+	outcomes[0].HasNotes = notes[0] > 0
+	outcomes[0].IsUnlisted = notes[1] > 0
+	outcomes[0].IsPayloadRefused = notes[2] > 0
 	return outcomes[0], nil
 }

@@ -35,6 +35,9 @@ type Outcome struct {
 	// IsUnlisted is true if a handler has dropped the event because of its signers. The field is not stored.
 	IsUnlisted bool
 
+	// IsPayloadRefused is true if an action has dropped the event because of its payload. The field is not stored.
+	IsPayloadRefused bool
+
 	// HasBegun is true if all waiting handlers had begun before a restart. No answer contains it.
 	HasBegun bool
 }

@@ -23,6 +23,8 @@ func OfEvent(o outcome.Outcome) Host {
 		return OfState(Expired)
 	case o.DroppedCount > 0 && o.IsUnlisted:
 		return OfState(Unlisted)
+	case o.DroppedCount > 0 && o.IsPayloadRefused:
+		return OfState(HasPayload)
 	case o.DroppedCount > 0:
 		return OfState(Skipped)
 	case o.RemovedCount > 0:

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -58,6 +59,7 @@ func (c complaint) asFailure() *complaint {
 // Subject describes an event or a value for messages. The caller escapes its texts.
 type Subject struct {
 	ID         string
+	Node       string      // the host for the commands in a hint; empty for a placeholder
 	Name, Text string      // only for a value
 	SetAgain   problem.Fix // command that sets the value again
 }
@@ -82,6 +84,7 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 	for _, state := range slices.Sorted(maps.Values(states)) {
 		if found := table[state].complaints[c]; hosts[found] != nil {
 			fill := strings.NewReplacer("{hosts}", strings.Join(hosts[found], ", "), "{text}", about.Text)
+			about.Node = hosts[found][0]
 			texts, hints = append(texts, fill.Replace(found.text)), append(hints, c.Hint(about, state))
 			sum.Exit = max(sum.Exit, found.exit)
 			delete(hosts, found)
@@ -94,7 +97,7 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 // Hint returns the advice of the command for a host in a state, or nil if the state needs none.
 func (c Command) Hint(about Subject, s State) problem.Fix {
 	if found := table[s].complaints[c]; found != nil {
-		return found.hint.With(about.ID, about.Name, about.SetAgain)
+		return found.hint.With(about.ID, about.Name, about.SetAgain, cmp.Or(about.Node, "NAME"))
 	}
 	return nil
 }

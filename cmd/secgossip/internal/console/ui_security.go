@@ -191,6 +191,10 @@ func (r *securityReader) readLayers(t *ui.Table) error {
 	}
 	handlers, err := r.ListHandlers(r.ctx, new(secgossipv1.ListHandlersRequest))
 	for _, h := range handlers.GetHandlers() {
+		if h.GetAction() {
+			t.AddRow(h.GetProgram()+", as "+h.GetUser(), "", "an action has no sandbox")
+			continue
+		}
 		add("handler "+h.GetName(), h.GetLayers())
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -25,6 +26,16 @@ type Order struct {
 // HasSettings reports whether the order has a file for config.d.
 func (o Order) HasSettings() bool {
 	return slices.ContainsFunc(o.Files, func(f File) bool { return path.Dir(f.Name) == folderSettings })
+}
+
+// HasActionWithUser reports whether the order defines an action as a mapping, which earlier releases refuse.
+func (o Order) HasActionWithUser() bool {
+	for _, f := range o.Files {
+		if slices.ContainsFunc(f.readOutline().Definitions, func(d settings.Definition) bool { return d.IsMapping }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Report describes the effect of an Order on one host.
@@ -63,6 +74,8 @@ type Agent interface {
 	Reload() (restart []string, err error)
 	// AwaitHandlers returns an error unless the agent soon lists a working handler for each title.
 	AwaitHandlers(titles []string) error
+	// ReadState returns the current state of the agent.
+	ReadState() (AgentState, error)
 }
 
 // Apply checks the files of an order, stores them in the home, and reloads the agent. After an error, the home has its
@@ -119,7 +132,8 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 		report.Notes = append(report.Notes, "its agent does not answer, so new settings need "+
 			"`systemctl restart secgossip` on that host")
 	}
-	titles, err := s.stageAndCheck(order, changes, degraded, &report)
+	c := &comparison{home: s.home, changes: changes}
+	titles, err := s.stageAndCheck(order, c, degraded, &report)
 	if !report.HasAgent {
 		report.Restart = nil
 	}
@@ -135,27 +149,34 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 		report.HasAgent = false
 		err = s.commitOrRestore(changes, doNothing, doNothing, &report)
 	}
-	return report, err
+	if err != nil || report.Mistakes != "" || !report.HasAgent || report.IsAgentSilent {
+		return report, err
+	}
+	if state, err := agent.ReadState(); err == nil { // a missing note must not fail a finished change
+		report.Notes = append(report.Notes, c.describeAgentState(state, order.IsDryRun)...)
+	}
+	return report, nil
 }
 
-// stageAndCheck stages the changes, settles their phases, and adds the findings of all checks to the report. It returns
-// the titles of the handlers that must work afterwards.
+// stageAndCheck stages the changes of c, settles their phases, and completes c. It adds the findings of all checks to
+// the report, and returns the titles of the handlers that must work afterwards.
 func (s staging) stageAndCheck(
-	order Order, changes []change, degraded map[string]string, report *Report,
+	order Order, c *comparison, degraded map[string]string, report *Report,
 ) (titles []string, _ error) {
-	if err := s.stageFiles(changes); err != nil {
+	if err := s.stageFiles(c.changes); err != nil {
 		return nil, err
 	}
-	view, err := s.buildView(changes)
+	view, err := s.buildView(c.changes)
 	if err != nil {
 		return nil, err
 	}
-	c := comparison{home: s.home, view: view, changes: changes}
+	c.view = view
 	required := c.checkView(degraded, report)
 	if report.Mistakes != "" {
 		return nil, nil
 	}
-	delayProgramsWithoutEntry(changes, required)
+	report.Notes = append(report.Notes, c.describeOverridesOnHost(order)...)
+	delayProgramsWithoutEntry(c.changes, required)
 	kept := report.OnlyOnHost
 	if report.IsAgentSilent { // the new settings will apply to the former programs
 		c.next = newSetup(c.next.settings, s.home)

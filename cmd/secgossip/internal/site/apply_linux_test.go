@@ -29,11 +29,19 @@ type fakeAgent struct {
 	degraded               map[string]string
 	listErr                error
 	onReload               func()
+	state                  *AgentState
 }
 
 func (a *fakeAgent) IsRunning() bool { return !a.isStopped }
 
 func (a *fakeAgent) ListDegraded() (map[string]string, error) { return a.degraded, a.listErr }
+
+func (a *fakeAgent) ReadState() (AgentState, error) {
+	if a.state == nil {
+		return AgentState{}, errors.New("no answer")
+	}
+	return *a.state, nil
+}
 
 func (a *fakeAgent) Reload() ([]string, error) {
 	if a.onReload != nil {

@@ -127,7 +127,7 @@ func (c *comparison) checkView(degraded map[string]string, report *Report) (requ
 
 // listNotes returns the warnings about a valid view.
 func (c comparison) listNotes(signerWarnings []error) []string {
-	notes := c.next.settings.ListAdvice(c.next.programs)
+	notes := append(c.next.settings.ListAdvice(c.next.programs), c.listActionNotes()...)
 	for _, file := range c.next.skipped {
 		if !file.MayBeIntended {
 			notes = append(notes, file.String())

@@ -2,7 +2,6 @@ package site
 
 import (
 	"fmt"
-	"slices"
 )
 
 // Contents holds the files of several folders, by the path of the folder.
@@ -28,15 +27,6 @@ func (f HostsFile) ReadFolders() (_ Contents, notes []string, _ error) {
 		}
 		if err := contents.checkHost(h); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
-		}
-		overrides, err := checkOverrides(contents.ListFiles(h))
-		if err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", h.Place, err)
-		}
-		for _, note := range overrides {
-			if !slices.Contains(notes, note) { // many hosts have the same folders
-				notes = append(notes, note)
-			}
 		}
 	}
 	return contents, append(notes, contents.describeUnevenSigners(f.Hosts)...), nil

@@ -57,25 +57,35 @@ func (f File) isLibrary(files []File) bool {
 	return f.chooseMode() == dataMode || slices.ContainsFunc(files, isReadBy)
 }
 
-// describeUnevenSigners returns a note for each program that has signers on some hosts, and none on other hosts.
+// describeUnevenSigners returns a note for each program, and each event of an action, that has signers on some hosts
+// and none on other hosts.
 func (c Contents) describeUnevenSigners(hosts []Host) (notes []string) {
-	protectedOn := make(map[string][]string) // names of hosts, by program
+	protectedOn := make(map[string][]string) // names of hosts, by program or event
 	openOn := make(map[string][]string)
 	for _, h := range hosts {
-		programs, protected := listPrograms(c.ListFiles(h))
-		for _, program := range programs {
-			if slices.Contains(protected, program) {
-				protectedOn[program] = append(protectedOn[program], h.Label())
+		addHost := func(work string, hasSigners bool) {
+			if hasSigners {
+				protectedOn[work] = append(protectedOn[work], h.Label())
 			} else {
-				openOn[program] = append(openOn[program], h.Label())
+				openOn[work] = append(openOn[work], h.Label())
+			}
+		}
+		files := c.ListFiles(h)
+		programs, protected := listPrograms(files)
+		for _, program := range programs {
+			addHost(path.Join(folderHandlers, program), slices.Contains(protected, program))
+		}
+		for _, f := range files {
+			for _, trigger := range f.readOutline().Triggers {
+				addHost(trigger.Filter.String(), trigger.HasSigners)
 			}
 		}
 	}
-	for _, program := range slices.Sorted(maps.Keys(protectedOn)) {
-		if open := openOn[program]; len(open) > 0 {
+	for _, work := range slices.Sorted(maps.Keys(protectedOn)) {
+		if open := openOn[work]; len(open) > 0 {
 			notes = append(notes, fmt.Sprintf(
 				"%q has signers on %s, but none on %s; keep a handler and its entry in one folder",
-				path.Join(folderHandlers, program), protectedOn[program][0], strings.Join(open, ", ")))
+				work, protectedOn[work][0], strings.Join(open, ", ")))
 		}
 	}
 	return notes
@@ -89,7 +99,7 @@ func listPrograms(files []File) (programs, protected []string) {
 		}
 	}
 	for _, f := range files {
-		if path.Dir(f.Name) == folderSettings && settings.IsSettingsFile(path.Base(f.Name)) {
+		if f.isSettings() {
 			protected = append(protected, settings.ListProtectedPrograms(f.Name, f.Content, programs)...)
 		}
 	}

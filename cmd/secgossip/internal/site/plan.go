@@ -70,7 +70,7 @@ func planChanges(home string, order Order, scope []string) (changes []change, re
 			return nil, report, err
 		}
 		isOwn := sum != "" && sum == written[name]
-		isOrdered := slices.ContainsFunc(order.Files, func(f File) bool { return f.Name == name })
+		isOrdered := hasFile(order.Files, name)
 		if isOwn && !isOrdered && order.Prune && slices.Contains(scope, path.Dir(name)) {
 			changes = append(changes, change{Name: name, HadFile: true, phase: removalPhases[path.Dir(name)]})
 			report.Removed = append(report.Removed, name)

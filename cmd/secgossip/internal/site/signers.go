@@ -10,10 +10,11 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/private"
 )
 
-// checkSigners reports the handlers that lose the setting signers. It refuses a prune that would leave a protected
-// program on the host without an entry. kept lists the files that stay on the host although the order lacks them.
+// checkSigners reports the handlers and actions that lose the setting signers. It refuses a prune that would leave a
+// protected program on the host without an entry. kept lists the files that stay although the order lacks them.
 func (c comparison) checkSigners(order Order, kept []string, report *Report) {
 	for _, spec := range c.next.handlers {
 		if spec.Settings.Signers != "" {
@@ -23,12 +24,13 @@ func (c comparison) checkSigners(order Order, kept []string, report *Report) {
 			}
 			continue
 		}
-		if !c.wasProtected(spec) {
+		if !c.wasProtected(spec) && !c.opensProtectedEvent(spec) {
 			continue
 		}
 		report.LostSigners = append(report.LostSigners, c.titleOf(spec))
 		// The name of a handler without an entry is the name of its file.
-		if order.Prune && !order.IsCheck && spec.LacksEntry && slices.Contains(kept, spec.Name) {
+		isLeftBehind := spec.LacksEntry && slices.Contains(kept, spec.Name)
+		if order.Prune && !order.IsCheck && isLeftBehind && c.wasProtected(spec) {
 			report.addMistake(fmt.Sprintf("--prune would leave a program without its signers; "+
 				"first remove %q on the host", filepath.Join(c.home, spec.Name)))
 		}
@@ -37,12 +39,15 @@ func (c comparison) checkSigners(order Order, kept []string, report *Report) {
 
 // wasProtected reports whether a next handler, or its program, had signers.
 func (c comparison) wasProtected(spec handler.Spec) bool {
-	line := c.outOfView(spec.Program)
+	line := c.outOfView(commandOf(spec))
+	if _, isUnchanged := c.findUnchanged(spec); isUnchanged && settings.IsAction(spec) {
+		return false
+	}
 	for _, former := range c.former.handlers {
 		if former.Settings.Signers == "" {
 			continue
 		}
-		if former.Program == line || c.titleOf(former) == c.titleOf(spec) {
+		if slices.Contains(listCommands(former), line) || c.titleOf(former) == c.titleOf(spec) {
 			return true
 		}
 		// Two entries may use one program on purpose, such as /bin/sh.
@@ -56,7 +61,7 @@ func (c comparison) wasProtected(spec handler.Spec) bool {
 // hasSameProgram reports whether a command line starts a program of a former handler, perhaps with other arguments.
 func (c comparison) hasSameProgram(former handler.Spec, line string) bool {
 	program, _, _ := strings.Cut(line, " ")
-	if filepath.IsAbs(program) && slices.Contains(strings.Fields(former.Program), program) {
+	if filepath.IsAbs(program) && slices.Contains(strings.Fields(commandOf(former)), program) {
 		return true
 	}
 	// A program of the folder may also follow another command, or have a quoted or relative path.
@@ -69,12 +74,24 @@ func (c comparison) hasSameProgram(former handler.Spec, line string) bool {
 
 func (c comparison) staysProtected(former handler.Spec) bool {
 	return slices.ContainsFunc(c.next.handlers, func(spec handler.Spec) bool {
-		return spec.Settings.Signers != "" && c.outOfView(spec.Program) == former.Program
+		return spec.Settings.Signers != "" && c.outOfView(commandOf(spec)) == commandOf(former)
 	})
 }
 
 // usesProgram reports whether a handler or its actions name this program of the folder of handlers.
 func usesProgram(spec handler.Spec, name string) bool {
-	lines := append(slices.Collect(maps.Values(spec.Settings.Actions)), spec.Program)
-	return settings.MentionsProgram(strings.Join(lines, " "), folderHandlers, name)
+	return settings.MentionsProgram(strings.Join(listCommands(spec), " "), folderHandlers, name)
+}
+
+// commandOf returns the program of a handler, or the command of an action with `on`.
+func commandOf(spec handler.Spec) string {
+	if settings.IsAction(spec) {
+		return spec.Settings.Actions[private.Get(spec).Direct]
+	}
+	return spec.Program
+}
+
+// listCommands returns the program of spec and the commands of its actions.
+func listCommands(spec handler.Spec) []string {
+	return append(slices.Sorted(maps.Values(spec.Settings.Actions)), spec.Program)
 }

@@ -3,7 +3,9 @@ package via
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
 	"os/signal"
 	"syscall"
 	"time"
@@ -29,12 +31,13 @@ func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error)
 		return site.Report{}, err
 	}
 	if !described.CanApply {
-		return site.Report{}, problem.New(fmt.Errorf("the secgossip on %s is too old for apply", l.Destination),
-			"nothing was changed there; upgrade it with {}",
-			problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
+		return site.Report{}, l.newTooOldError("apply")
 	}
 	if err := l.checkMember(cmp.Or(node, l.Membership.Node)); err != nil {
 		return site.Report{}, err
+	}
+	if !described.HasActionUsers && order.HasActionWithUser() {
+		return site.Report{}, l.newTooOldError("an action with `user` and `run`")
 	}
 	got, err := l.callHost(request{Apply: &order})
 	if err != nil {
@@ -44,6 +47,12 @@ func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error)
 		return site.Report{}, fmt.Errorf("%s has sent no result", l.Destination)
 	}
 	return *got.Applied, nil
+}
+
+func (l Laptop) newTooOldError(feature string) error {
+	return problem.New(fmt.Errorf("the secgossip on %s is too old for %s", l.Destination, feature),
+		"nothing was changed there; upgrade it with {}",
+		problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
 }
 
 func (s *Server) applyFiles(ctx context.Context, order site.Order) (*site.Report, error) {
@@ -104,6 +113,31 @@ func (a localAgent) AwaitHandlers(titles []string) error {
 			return err
 		}
 	}
+}
+
+func (a localAgent) ReadState() (site.AgentState, error) {
+	ctx, cancel := context.WithTimeout(a.ctx, handlersTimeout)
+	defer cancel()
+	handlers, err := a.session.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest))
+	if err != nil {
+		return site.AgentState{}, err
+	}
+	info, err := a.session.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
+	if err != nil {
+		return site.AgentState{}, err
+	}
+	state := site.AgentState{
+		Node:    info.GetSections()["agent"].GetValues()["name"],
+		Tags:    info.GetSections()["tags"].GetValues(),
+		Restart: handlers.GetRestart(),
+	}
+	for _, m := range cluster.FetchMembers(ctx, a.session) {
+		if m.GetName() == state.Node {
+			state.Addr, err = netip.ParseAddr(m.GetAddr())
+			return state, err
+		}
+	}
+	return site.AgentState{}, errors.New("the agent does not list its own host")
 }
 
 func (a localAgent) checkHandlers(titles []string) error {

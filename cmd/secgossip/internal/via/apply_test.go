@@ -46,6 +46,25 @@ func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
 	}
 }
 
+func TestOnlyAHostThatAnnouncesThemGetsActionsWithUsers(t *testing.T) {
+	home := firstkeeper.Copy(t)
+	cluster, err := home.Cluster()
+	if err != nil {
+		t.Fatal(err)
+	}
+	member := homedir.Membership{Node: "web-2", Cluster: cluster}
+	file := site.File{Name: "config.d/a.yaml", Content: []byte("actions: {a: {user: root, run: id}}")}
+	for isNew, want := range map[bool]string{false: "too old for an action", true: "no result"} {
+		line, _ := json.Marshal(answer{CanApply: true, HasActionUsers: isNew, Membership: member})
+		answers := strings.NewReader(strings.Repeat(string(line)+"\n", 2))
+		host := &Host{input: new(sentText), lines: newLineReader(answers), endSSH: func() {}}
+		_, err := Laptop{home, host}.ApplyFiles("web-2", site.Order{Files: []site.File{file}})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestAgentWithOtherSettingsIsRecognized(t *testing.T) {
 	for line, want := range map[string]bool{
 		"":                                      true,

@@ -39,6 +39,8 @@ type handlerView struct {
 	DegradedReason string     `json:"degraded,omitempty"`
 	// numbers of the handlers that must finish earlier events first
 	WaitsFor []uint32 `json:"waits_for,omitempty"`
+
+	isAction bool // term.RecordsOf adds this field to the JSON
 }
 
 // unusedFileView is a file without effect in the JSON output of `handlers`.
@@ -97,7 +99,7 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 		RunningCount: h.GetRunning(), WaitingCount: h.GetWaiting(),
 		Runs: h.GetRuns(), Failures: h.GetFailures(), DroppedCount: h.GetDropped(),
 		DegradedReason: h.GetDegraded(), BySpare: h.GetBySpare(),
-		WaitsFor: h.GetWaitsFor(),
+		WaitsFor: h.GetWaitsFor(), isAction: h.GetAction(),
 	}
 	for _, layer := range h.GetLayers() {
 		if layer.GetEnforced() {
@@ -131,6 +133,9 @@ func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 		filters, name := strings.Join(v.Filters, ","), v.Name
 		if name == filters+"="+v.Program {
 			name = "-" // the handler has no explicit name
+		}
+		if v.isAction {
+			v.Program = "(action, no sandbox)"
 		}
 		rows = append(rows, []string{
 			formatNumber(uint64(v.Number)), term.SafeText(name), term.SafeText(filters), term.SafeText(v.Program),

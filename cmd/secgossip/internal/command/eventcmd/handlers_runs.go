@@ -78,10 +78,12 @@ func printRuns(e *cli.Env, runs []*secgossipv1.Run) error {
 		func(w io.Writer) {
 			for _, r := range runs {
 				showRun(w, cluster.RunOf(r))
+				showOutput(w, "action "+term.SafeText(r.GetAction()), r.GetActionOutput(), 0)
 			}
 			if len(runs) == 0 {
-				e.Warn("no run is recorded. An agent keeps only the latest runs since its start; on that host, "+
-					"{} shows the output of earlier failures", problem.OnOther("journalctl -u secgossip"))
+				e.Warn("no run is recorded. An agent keeps only the latest runs since its start, and unresolved "+
+					"failures; on that host, {} shows the output of earlier failures",
+					problem.OnOther("journalctl -u secgossip"))
 			}
 		})
 }

@@ -147,7 +147,7 @@ func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck
 	}
 	if len(missing)+len(view.UnansweredNodes)+len(view.Responses)+len(view.Binary) == 0 && !e.JSON {
 		e.Warn(fmt.Sprintf("no host has printed an answer. A handler needs the filter query:%s, "+
-			"or the name query-%[1]s in the folder handlers", req.Name))
+			"or the name query-%[1]s in the folder handlers. If it has that, it may have printed nothing", req.Name))
 	}
 	return queryError(missing, view.UnansweredNodes)
 }
@@ -166,7 +166,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 		err = fmt.Errorf("%w: %s; %w", session.ErrNotReached, strings.Join(missing, ", "), err)
 	}
 	mayNeedTime := func(v unansweredView) bool { return v.Reason != unansweredReasons[client.Failed][0] }
-	listRuns := problem.Here("secgossip handlers runs --node NAME")
+	listRuns := problem.Here("secgossip handlers runs --node {1}", nodes[0])
 	if !slices.ContainsFunc(unanswered, mayNeedTime) {
 		return problem.New(err, "{} shows the results", listRuns)
 	}

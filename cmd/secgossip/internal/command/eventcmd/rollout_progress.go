@@ -156,7 +156,7 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 		case state == verdict.Running, state == verdict.Failing:
 			hints = append(hints, problem.Do("the run goes on; if it needs more time, use {}", longerWait))
 		default:
-			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID}, state))
+			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID, Node: h.Node}, state))
 		}
 		if p.wasUnsettled[h.Node] {
 			repeaters = append(repeaters, term.SafeText(h.Node))

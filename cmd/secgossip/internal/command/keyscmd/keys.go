@@ -126,7 +126,8 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		isLate := errors.Is(err, context.DeadlineExceeded) || connect.CodeOf(err) == connect.CodeDeadlineExceeded
 		if hasProgress && isLate {
 			return problem.New(fmt.Errorf("%w: the rotation has not ended within %s", session.ErrNotReached, e.Timeout),
-				"it continues without this command; {} shows the key of each host", problem.Here("secgossip keys status"))
+				"it continues without this command; {} shows the key of each host",
+				problem.Here("secgossip keys status"))
 		}
 		if err != nil {
 			return err

@@ -47,7 +47,7 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 			if _, err := home.Cluster(); err != nil {
 				return err
 			}
-			contents, notes, err := choice.readFolders(args[0])
+			contents, notes, err := choice.readAndCheckFolders(args[0])
 			if err != nil {
 				return problem.New(folderError{err}, "no host was changed; correct that, and repeat the command")
 			}
@@ -70,6 +70,16 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 	f.IntVar(&choice.parallel, "parallel", 1, "visit up to `N` hosts at once, without login prompts")
 	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and the folders lack")
 	return cmd
+}
+
+// readAndCheckFolders calls readFolders, and checks the overrides of the selected hosts.
+func (c *hostChoice) readAndCheckFolders(viaFolder string) (_ site.Contents, notes []string, _ error) {
+	contents, notes, err := c.readFolders(viaFolder)
+	if err != nil {
+		return nil, nil, err
+	}
+	overrides, err := contents.CheckOverrides(c.hosts)
+	return contents, append(notes, overrides...), err
 }
 
 // readFolders reads the folders in the file of hosts. With --via, it gives viaFolder to each host instead.

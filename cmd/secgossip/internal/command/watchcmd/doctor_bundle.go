@@ -3,6 +3,7 @@ package watchcmd
 import (
 	"context"
 	"os/exec"
+	"strings"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -10,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 )
 
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
@@ -31,7 +33,7 @@ func writeBundle(ctx context.Context, e *cli.Env, path string, view doctorView) 
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteNewFile(path, string(text)+"\n", 0o600); err != nil {
+	if err := cli.WriteNewFile(path, string(sanitize.EscapeJSON(text))+"\n", 0o600); err != nil {
 		return err
 	}
 	e.RecordChange("%s was written", path)
@@ -64,9 +66,14 @@ func addAgentToBundle(ctx context.Context, e *cli.Env, home homedir.Home, b *doc
 		delete(sections, "causes")
 	}
 	for _, h := range handlers.GetHandlers() {
-		b.Hide(h.GetProgram())
+		if !h.GetAction() { // the agent lists an action without its command
+			b.Hide(h.GetProgram())
+		}
 	}
 	delete(sections, "tags")
+	if counters, isListed := sections["event_handlers"]; isListed {
+		sections["event_handlers"] = omitCommands(counters)
+	}
 	b.Info = sections
 	members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 	if err != nil {
@@ -79,6 +86,16 @@ func addAgentToBundle(ctx context.Context, e *cli.Env, home homedir.Home, b *doc
 	}
 	b.Members = views
 	return nil
+}
+
+// omitCommands shortens each key "NUMBER FILTERS=COMMAND". Bundle.Hide would leave the short words of a command.
+func omitCommands(counters map[string]string) map[string]string {
+	shortened := make(map[string]string)
+	for key, value := range counters {
+		numberAndFilters, _, _ := strings.Cut(key, "=")
+		shortened[numberAndFilters] = value
+	}
+	return shortened
 }
 
 // readJournal returns the last 500 lines of the systemd unit's log, or "" if there is no journal.

@@ -1,0 +1,113 @@
+package handler
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/private"
+	"github.com/secgossip/secgossip/internal/runs/action"
+)
+
+// An action with the key `on` has its own Spec and worker. So it has the queue, the journal, the signers and the
+// reports of a handler. The worker requests the action itself, and starts no sandbox.
+//
+// Threat L14: the event decides only when the action starts. No field of the event reaches the command.
+
+// isAction reports whether s starts an action in place of a program.
+func (s Spec) isAction() bool { return private.Get(s).Direct != "" }
+
+// findAction returns the definition of an entry of Settings.Actions.
+func (s Spec) findAction(name string) action.Action {
+	if found, hasUser := private.Get(s).WithUser[name]; hasUser {
+		return found
+	}
+	return action.Action{Name: name, Line: s.Settings.Actions[name]}
+}
+
+// errPayload is the reason why an action drops an event with a payload.
+var errPayload = fmt.Errorf("not run: %w", action.ErrPayload)
+
+// checkEventForAction returns an error if s is an action that e must not start.
+func (s Spec) checkEventForAction(e Event) error {
+	switch {
+	case !s.isAction():
+		return nil
+	case !s.Matches(e): // a reload has passed on the queue of a handler with other filters
+		return ErrRemoved
+	case len(e.Payload) > 0:
+		return errPayload
+	}
+	return nil
+}
+
+// awaitIdleAction waits while the worker's own action is still running from before a restart or a reload. It precedes
+// all checks and the record of the start. So the waiting event survives a restart, and follows new settings.
+func (w *worker) awaitIdleAction(e Event) {
+	if !w.spec.isAction() {
+		return
+	}
+	ctx, cancel := e.withDeadline(w.retireCtx)
+	defer cancel()
+	_ = w.actions[private.Get(w.spec).Direct].AwaitIdle(ctx) // the later steps report each cause
+}
+
+// runDirectAction runs the worker's own action. begin records the start.
+func (w *worker) runDirectAction(r *Runner, active *activeRun, begin func() error) Result {
+	shared := w.actions[private.Get(w.spec).Direct]
+	if _, err := w.config.prepareAction(shared.Action); err != nil {
+		return Result{ExitCode: -1, Err: fmt.Errorf("not run: %w", err)}
+	}
+	if err := begin(); err != nil {
+		return Result{ExitCode: -1, Err: err}
+	}
+	e := active.event
+	limit := shared.Timeout
+	if !e.Deadline.IsZero() {
+		limit = min(limit, time.Until(e.Deadline))
+	}
+	asker := []any{"event", e.formatKindAndName(), "event_id", e.EventID}
+	run, err := shared.requestRun(r, w.newActionRequests(active), limit, asker)
+	if err != nil {
+		return Result{ExitCode: -1, Err: &eventError{err}}
+	}
+	<-run.doneCh
+	return resultOfAction(run.report, e)
+}
+
+// resultOfAction converts the report of an action. The caller sets the handler, the event and the times.
+func resultOfAction(report action.Report, e Event) Result {
+	result := Result{
+		Started: report.Ending != action.NotStarted, ExitCode: report.Outcome.ExitCode, Err: errorOfAction(report),
+		Stdout: report.Stdout, Stderr: report.Stderr, answer: report.Answer,
+	}
+	if len(report.Output) > 0 {
+		result.Notes = append(result.Notes, strings.TrimSpace(string(report.Output)))
+	}
+	// A waiting client receives the notes, but neither the error nor the exit code.
+	switch {
+	case report.Ending == action.TimedOut && e.isQueryExpired():
+		result.Notes = append(result.Notes, timeoutNote(e, false))
+	case report.Ending == action.TimedOut:
+		result.Notes = append(result.Notes, "the action was killed at its time limit, and may be half done; "+
+			"check that before you run it again. Its timeout can be up to 1h")
+	case !result.Done():
+		result.Notes = append(result.Notes, "the action failed: "+result.formatFailure())
+	}
+	return result
+}
+
+// errorOfAction returns the Result.Err for the report of an action.
+func errorOfAction(report action.Report) error {
+	why := report.Outcome.Problem
+	switch {
+	case why == "":
+		return nil
+	case report.Ending == action.TimedOut:
+		return fmt.Errorf("%s%.0w", why, ErrTimeout)
+	case report.Ending == action.Interrupted:
+		return fmt.Errorf("%s%.0w", why, ErrClosed)
+	}
+	return &eventError{errors.New(why)}
+}

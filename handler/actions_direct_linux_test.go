@@ -1,0 +1,203 @@
+package handler
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/private"
+	"github.com/secgossip/secgossip/internal/runs/action"
+	"github.com/secgossip/secgossip/internal/test/missing"
+)
+
+// newActionSpec returns an action of the current user for the event or query "job".
+func newActionSpec(t *testing.T, kind Kind, line string) Spec {
+	a := action.Action{Name: "job", Line: line, User: strconv.Itoa(os.Geteuid()), Timeout: time.Hour}
+	if _, err := action.FindAccount(a.User); err != nil {
+		missing.Skipf(t, "%v", err)
+	}
+	if kind == KindQuery {
+		a.MaxAnswer = MaxAnswer
+	}
+	spec := Spec{Name: "actions/job", Filters: []Filter{{kind, "job"}}, Program: "action job", Shell: true}
+	spec.Settings.Actions = map[string]string{"job": line}
+	*private.Edit(&spec) = specActions{Direct: "job", WithUser: map[string]action.Action{"job": a}}
+	return spec
+}
+
+// launchJobs starts a Runner. Its channel also has a result with the reason for each dropped event.
+func launchJobs(t *testing.T, config Config) (*Runner, <-chan Result) {
+	results := make(chan Result, 8)
+	config.SpillDir = t.TempDir()
+	config.OnResult = func(r Result) { results <- r }
+	config.OnDrop = func(e Event, why error) { results <- Result{Event: e, Err: why} }
+	return launch(t, config), results
+}
+
+var jobEvent = Event{Kind: KindUser, Name: "job"}
+
+// Threat L14.
+func TestActionGetsNoDataOfItsEvent(t *testing.T) {
+	r, results := launchJobs(t, Config{Specs: []Spec{newActionSpec(t, KindUser, "env; cat")}})
+	r.Dispatch(Event{Kind: KindUser, Name: "job", Payload: []byte("off")})
+	if got := receive(t, results); !errors.Is(got.Err, action.ErrPayload) || len(r.Stats()[0].Failing) > 0 {
+		t.Fatalf("got %v and %v, want a refused payload and no warning", got.Err, r.Stats()[0].Failing)
+	}
+	r.Dispatch(Event{Kind: KindUser, Name: "job", Principal: "planted"})
+	if got := receive(t, results); !got.Done() || strings.Contains(got.Stdout.String(), "planted") {
+		t.Errorf("got %v and %q, want a run without the client's name", got.Err, got.Stdout)
+	}
+}
+
+func TestActionForAQueryIsKilledAtTheDeadline(t *testing.T) {
+	skipIfShort(t)
+	mark := filepath.Join(t.TempDir(), "fast")
+	spec := newActionSpec(t, KindQuery, "test -e "+mark+" || sleep 100; echo answer; echo noise >&2")
+	r, results := launchJobs(t, Config{Specs: []Spec{spec}})
+	r.Dispatch(Event{Kind: KindQuery, Name: "job", Deadline: time.Now().Add(time.Second)})
+	if got := receive(t, results); !errors.Is(got.Err, ErrTimeout) || len(r.Stats()[0].Failing) > 0 {
+		t.Errorf("got %v and %v, want a timeout and no warning", got.Err, r.Stats()[0].Failing)
+	}
+	write(t, mark, "", 0o600)
+	r.Dispatch(Event{Kind: KindQuery, Name: "job"})
+	if got := receive(t, results); string(got.answer) != "answer\n" || got.Duration > actionPause*3/4 {
+		t.Errorf("got %q after %v, want only stdout and no pause", got.answer, got.Duration)
+	}
+}
+
+// dispatchDuringEarlierRun takes the lock of the action, as a run of the previous agent does, and dispatches its event.
+func dispatchDuringEarlierRun(t *testing.T, r *Runner) (lock *os.File) {
+	lock, err := os.Create(r.handlers[0].actions["job"].LockFile)
+	if err := errors.Join(err, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)); err != nil {
+		t.Fatal(err)
+	}
+	r.Dispatch(jobEvent)
+	waitUntil(t, "the event waits", func() bool { return r.inProgress.Load() == 1 })
+	return lock
+}
+
+func TestRemovedActionDropsTheEventThatWaitsForAnEarlierRun(t *testing.T) {
+	r, results := launchJobs(t, Config{Specs: []Spec{newActionSpec(t, KindUser, "true")}})
+	defer dispatchDuringEarlierRun(t, r).Close()
+	if _, err := r.Reload(nil, Settings{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := receive(t, results); got.Err != ErrRemoved {
+		t.Errorf("got %v, want %v", got.Err, ErrRemoved)
+	}
+}
+
+// Threat K22: the wait for a run of the previous agent can take an hour.
+func TestActionChecksItsClientAfterTheEarlierRun(t *testing.T) {
+	for _, want := range []error{nil, errors.New("evicted")} {
+		var isLate atomic.Bool
+		permit := func(Event) error {
+			if isLate.Load() {
+				return want
+			}
+			return nil
+		}
+		r, results := launchJobs(t, Config{Specs: []Spec{newActionSpec(t, KindUser, "true")}, Permit: permit})
+		lock := dispatchDuringEarlierRun(t, r)
+		isLate.Store(true)
+		lock.Close()
+		if got := receive(t, results); !errors.Is(got.Err, want) || got.Started != (want == nil) {
+			t.Errorf("got %v, started: %t; want %v", got.Err, got.Started, want)
+		}
+	}
+}
+
+// Threat L14.
+func TestActionTakesOnlyItsOwnEventsFromAHandler(t *testing.T) {
+	broken := Spec{Name: "old", Filters: []Filter{{KindUser, "job"}, {KindUser, "other"}}, Program: "/no/such"}
+	r, results := launchJobs(t, Config{Specs: []Spec{broken}, Patient: true})
+	r.Dispatch(Event{Kind: KindUser, Name: "other"})
+	r.Dispatch(jobEvent)
+	if _, err := r.Reload([]Spec{newActionSpec(t, KindUser, "true")}, Settings{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{ErrRemoved, nil} {
+		if got := receive(t, results); got.Err != want {
+			t.Errorf("%s: got %v, want %v", got.Event.Name, got.Err, want)
+		}
+	}
+}
+
+func TestRefusedActionBlocksNoOtherReload(t *testing.T) {
+	dir := writableFolder(t)
+	writer := Spec{Filters: []Filter{{KindUser, "a"}}, Program: "/bin/true"}
+	writer.Settings.Writable = []string{dir}
+	specs := []Spec{newActionSpec(t, KindUser, "true; ~/../../../../.."+dir+"/tool"), writer}
+	r, _ := launchJobs(t, Config{Specs: specs[:1], Patient: true})
+	if _, err := r.Reload(specs, Settings{}); !strings.Contains(fmt.Sprint(err), "could rewrite") {
+		t.Errorf("with a new writable path: got %v, want a refusal", err)
+	}
+	r, _ = launchJobs(t, Config{Specs: specs, Patient: true})
+	if _, err := r.Reload(append(specs, everyEvent("/bin/true")), Settings{}); err != nil {
+		t.Errorf("with another handler: got %v, want no error", err)
+	}
+}
+
+// Threat L07.
+func TestRootOpensOnlyATrustedScriptForAnAction(t *testing.T) {
+	needRoot(t)
+	home := filepath.Join(folder(t), "home")
+	mkdir(t, home, 0o700)
+	mkdir(t, home+"/handlers", 0o755)
+	write(t, home+"/handlers/job", "#!/bin/sh\necho $(id -un) got $1\n", 0o755)
+	write(t, home+"/handlers/closed", "#!/bin/sh\n", 0o700)
+	link := filepath.Join(writableFolder(t), "link")
+	symlink(t, home+"/handlers/job", link)
+	symlink(t, link, home+"/handlers/linked")
+	var config Config
+	private.Edit(&config).Home = home
+	for line, want := range map[string]string{
+		"DIR/job --full":              "daemon got --full",
+		"# runs DIR/job\n'DIR/job' x": "daemon got x",
+		"nice DIR/job":                "cannot reach",
+		"DIR/job a; DIR/job b":        "cannot reach",
+		"DIR/closed":                  "chmod a+rx",
+		"DIR/linked":                  "depends on",
+	} {
+		a, err := config.prepareAction(action.Action{
+			Line: strings.ReplaceAll(line, "DIR", home+"/handlers"), User: "daemon", LockFile: home + "/lock",
+		})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = string(a.Run(t.Context(), patience, nil).Tail())
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestRefusalNamesActionsOnlyWithoutAPayload(t *testing.T) {
+	for payload, want := range map[string]bool{"": true, "v2": false} {
+		e := Event{Kind: KindUser, Name: "job", Principal: "alice", Payload: []byte(payload)}
+		notes := runOnce(t, "touch /etc/secgossip-test", Settings{}, e).Notes
+		if len(notes) == 0 || (notes[len(notes)-1] == actionGuideNote) != want {
+			t.Errorf("payload %q: got %q, want the guide at the end: %t", payload, notes, want)
+		}
+	}
+}
+
+func TestFolderOfRootWithFilesKeepsItsOwner(t *testing.T) {
+	needRoot(t)
+	needConfinement(t)
+	dir := folder(t)
+	config := Config{Specs: []Spec{everyEvent("/bin/true")}, Settings: Settings{Writable: []string{dir}}}
+	for _, want := range []string{"chown -R", "keep the owner"} {
+		if _, err := New(config); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		write(t, filepath.Join(dir, "nginx.conf"), "", 0o644)
+	}
+}

@@ -1,0 +1,84 @@
+package handler
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/runs/action"
+)
+
+// actionRequests tracks the actions that one run of a handler requests.
+type actionRequests struct {
+	handler      *handlerCounters // identifies the handler across reloads
+	run          *activeRun
+	actionRuns   []*actionRun // latest requested runs; read it after the socket is closed
+	checkClient  func() error // calls Config.Permit for the event of the run
+	socket       *action.Socket
+	firstFailure string   // name of the first failed action; read it after the socket is closed
+	notes        []string // one note per failed action; read it after the socket is closed
+}
+
+func (w *worker) newActionRequests(active *activeRun) *actionRequests {
+	checkClient := func() error { return w.checkClient(active.event) }
+	return &actionRequests{handler: w.handlerCounters, run: active, checkClient: checkClient}
+}
+
+// openActionSocket creates the socket on which a run requests actions, and adds the socket to run. A handler
+// without actions gets no socket.
+func (w *worker) openActionSocket(r *Runner, active *activeRun, run *sandbox.Run) (a *actionRequests, err error) {
+	a = w.newActionRequests(active)
+	if len(w.actions) == 0 {
+		return a, nil
+	}
+	e := active.event
+	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
+		outcome := action.NotCompleted(action.ErrForbidden.Error())
+		outcome.Forbidden = true
+		if c := w.actions[name]; c != nil {
+			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.formatKindAndName()}
+			if e.EventID != "" {
+				asker = append(asker, "event_id", e.EventID)
+			}
+			outcome = c.awaitFreshOutcome(ctx, r, a, cmp.Or(c.Timeout, w.actionTimeout(r)), asker)
+		}
+		a.noteOutcome(name, outcome)
+		return outcome
+	})
+	if err == nil {
+		run.ExtraFile, run.ExtraFD = a.socket.Handle(), action.Descriptor
+	}
+	return a, err
+}
+
+// actionTimeout returns the time limit for a requested action without its own limit. It is the longer of the
+// handler's timeout and the common timeout, because a handler with short runs may request a slow action.
+func (w *worker) actionTimeout(r *Runner) time.Duration {
+	return max(w.spec.Settings.Timeout, time.Duration(r.timeout.Load()))
+}
+
+// maxActionNotes is the maximum number of notes about failed actions for one run.
+const maxActionNotes = 5
+
+func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
+	if outcome.ExitCode == 0 || len(a.notes) == maxActionNotes {
+		return
+	}
+	a.firstFailure = cmp.Or(a.firstFailure, name)
+	text := fmt.Sprintf("action %q: exit code %d; the log of the agent has its output", name, outcome.ExitCode)
+	if outcome.Problem != "" {
+		text = fmt.Sprintf("action %q: %s", name, outcome.Problem)
+	}
+	a.notes = append(a.notes, text)
+}
+
+// endRequests closes the action socket of a finished run and adds the failed actions to result.
+func (a *actionRequests) endRequests(result *Result) {
+	if a.socket != nil {
+		a.socket.Close()
+	}
+	result.Notes = append(result.Notes, a.notes...)
+	result.failedAction, result.actionRuns = a.firstFailure, a.actionRuns
+}

@@ -1,0 +1,109 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/runs/action"
+)
+
+const pullAction = "actions:\n  pull:\n    on: user:pull\n    user: dev\n    run: |\n      cd /srv\n      git pull\n"
+
+func TestActionIsReadAlikeFromEachEditor(t *testing.T) {
+	want := action.Action{Name: "pull", Line: "cd /srv\ngit pull", User: "dev", Timeout: time.Hour}
+	for _, content := range []string{
+		pullAction,
+		"\ufeff" + strings.ReplaceAll(pullAction, "\n", "\r\n"),
+		"\xff\xfe" + strings.Join(strings.Split(pullAction, ""), "\x00") + "\x00",
+		`{"actions": {"pull": {"On": ["user:pull"], "User": "dev", "Run": "cd /srv\ngit pull\n"}}}`,
+	} {
+		text, err := textfile.Decode([]byte(content))
+		requireNoError(t, err)
+		if got := mustParse(t, string(text)).ListActionsWithUser(); len(got) != 1 || got[0] != want {
+			t.Errorf("%q: got %+v, want %+v", content, got, want)
+		}
+	}
+}
+
+// actionCases maps settings to a part of their error, or to "<nil>". "---" separates files.
+var actionCases = map[string]string{
+	"actions: {a: {user: u, run: id, on: [user:a, user:b], signers: /k, show-output: yes}}": "<nil>",
+	"{actions: {a: {user: u, run: id, on: user:a}}, handlers: {run: x, actions: a}}":        "<nil>",
+	"actions: {a: {user: u, run: '! id'}}":                                                  "<nil>",
+	"actions: {a: id}---actions: {a: ls}":                                                   "<nil>",
+
+	"actions: {a: {run: id}}":                                 "even if it is root",
+	"actions: {a: {user: , run: id}}":                         "even if it is root",
+	"actions: {a: {}}":                                        "the command is missing",
+	"actions: {a: {user: u, run: ! id}}":                      "as a tag",
+	"actions: {a: {user: u, run: !grep x}}":                   "as a tag",
+	"actions: {a: {user: u, run: '#!/bin/sh'}}":               "ignores a line with #!",
+	"actions:\n  a:\n    run: echo a: b\n":                    "write `run: |`",
+	"actions:\n  a:\n    run: [ -e x ] && y\n":                "write `run: |`",
+	"actions:\n  a:\n    run: [ -e x ]\n":                     "write `run: |`",
+	"actions:\n  a:\n    run: \"$X\" y\n":                     "write `run: |`",
+	"actions: {a: {user: u, run: echo a,b}}":                  "write `run: |`",
+	"actions: {a: {user: u, run: id, on: 'user:*'}}":          "expected user:NAME",
+	"actions: {a: {user: u, run: id, on: user}}":              "expected user:NAME",
+	"actions: {a: {user: u, run: id, on: set:a}}":             "expected user:NAME",
+	"actions: {a: {user: u, run: id, on: member-join}}":       "expected user:NAME",
+	"actions: {a: {user: u, run: id, on: }}":                  "the list is empty",
+	"actions: {a: {user: u, run: id, on: [user:a, query:a]}}": "write two actions",
+	"actions: {a: {user: u, run: id, timeout: 61m}}":          "from 1s to 1h",
+	"actions: {a: {user: u, run: id, signers: /k}}":           "requires `on`",
+	"actions: {a: {user: u, run: id, show-output: yes}}":      "requires `on`",
+	"actions: {a: {user: u, run: id, on: user:a, signers: }}": "absolute path",
+	"actions: {a: {user: u, run: id, network: no}}":           `unknown key "network"`,
+	"actions: {../a: {user: u, run: id}}":                     "an action has a name",
+	"actions: {a: {user: u, run: id}}---actions: {a: id}":     "two actions",
+	"actions: {a: id}---actions: {a: {user: u, run: id}}":     "two actions",
+
+	"{actions: {a: {user: u, run: id, on: user:a, signers: /k}}, handlers: {run: x, actions: a}}": "has signers",
+	"{actions: {a: {user: u, run: id, on: query:a}}, handlers: {run: x, actions: a}}":             "answers queries",
+}
+
+func parseActionCase(files string) (Settings, error) {
+	var all Values
+	for file := range strings.SplitSeq(files, "---") {
+		values, err := decodeFile("a.yaml", []byte(file))
+		if err != nil {
+			return Settings{}, err
+		}
+		all = all.Merge(values)
+	}
+	return all.Parse()
+}
+
+// Threat L14.
+func TestMistakesInAnActionAreRefused(t *testing.T) {
+	for files, want := range actionCases {
+		if _, err := parseActionCase(files); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", files, err, want)
+		}
+	}
+}
+
+func FuzzAcceptedActionHasAUserAndExactEvents(f *testing.F) {
+	f.Add(pullAction)
+	for files := range actionCases {
+		f.Add(files)
+	}
+	f.Fuzz(func(t *testing.T, files string) {
+		ReadOutline("a.yaml", []byte(files))
+		s, err := parseActionCase(files)
+		if err != nil {
+			return
+		}
+		for _, spec := range s.Handlers {
+			isWide := spec.Matches(handler.Event{Kind: handler.KindMemberJoin}) ||
+				spec.Matches(handler.Event{Kind: handler.KindUser, Name: "?"})
+			if IsAction(spec) && (spec.Settings.User == "" || isWide) {
+				t.Errorf("got %#v, want a user and exact names", spec)
+			}
+		}
+	})
+}

@@ -1,0 +1,40 @@
+package action
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/secgossip/secgossip/internal/host/accounts"
+)
+
+// Account is the Unix user of an action.
+type Account struct {
+	Name, Home string
+	UID, GID   int
+	Groups     []int
+}
+
+// FindAccount returns the account with this name or uid. It returns an error if this process cannot become that user.
+func FindAccount(name string) (Account, error) {
+	found, err := accounts.User(name)
+	if err != nil {
+		return Account{}, fmt.Errorf("user %q: %w", name, err)
+	}
+	// The kernel reads the highest id as "keep the current user", so the ids have at most 31 bits.
+	uid, uidErr := strconv.ParseUint(found.Uid, 10, 31)
+	gid, gidErr := strconv.ParseUint(found.Gid, 10, 31)
+	groups, groupsErr := accounts.GroupIDs(found)
+	if err := errors.Join(uidErr, gidErr, groupsErr); err != nil {
+		return Account{}, fmt.Errorf("user %q: %w", name, err)
+	}
+	account := Account{Name: found.Username, Home: found.HomeDir, UID: int(uid), GID: int(gid), Groups: groups}
+	if os.Geteuid() != 0 && !account.IsCurrent() {
+		return Account{}, fmt.Errorf("user %q: only an agent that is root can run an action as another user", name)
+	}
+	return account, nil
+}
+
+// IsCurrent reports whether this process runs as the account.
+func (a Account) IsCurrent() bool { return a.UID == os.Geteuid() }

@@ -1,0 +1,75 @@
+package action
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/runs/capture"
+)
+
+// prelude precedes the command of an action with a user. The shell enters the home itself, so that root follows no link
+// of that user. The text has no line end, so that errors show the operator's line numbers.
+const prelude = "umask 022; cd 2>/dev/null || cd /; "
+
+// runAsUser runs an action that has a user, after any earlier run of that action has finished.
+func (a Action) runAsUser(ctx context.Context) Report {
+	account, err := FindAccount(a.User)
+	if err != nil {
+		return NotRun("not run: " + err.Error())
+	}
+	guard, err := a.startGuard(ctx)
+	if err != nil {
+		return NotRun("not run: " + err.Error())
+	}
+	defer guard.release()
+
+	cmd := newShellCommand(ctx, chooseShell(), a.chooseShellOptions(), prelude+a.Line)
+	cmd.Env = append(cmd.Env, "HOME="+account.Home, "USER="+account.Name, "LOGNAME="+account.Name)
+	if !account.IsCurrent() {
+		cmd.SysProcAttr.Credential = account.newCredential()
+	}
+	if a.Script != "" {
+		script, err := os.Open(a.Script)
+		if err != nil {
+			return NotRun("not run: " + err.Error())
+		}
+		defer script.Close()
+		cmd.ExtraFiles = []*os.File{script}
+	}
+	stdout := &capture.Collector{MaxWhole: a.MaxAnswer}
+	stderr := new(capture.Collector)
+	report := runCommand(ctx, cmd, guard.watchGroup, stdout, stderr)
+	report.Stdout = stdout.Output()
+	report.Stderr = stderr.Output()
+	report.Answer = stdout.Whole()
+	return report
+}
+
+// chooseShell returns bash if the host has it. dash misreads `source`, `&>` and `{a,b}`, and may still exit with 0.
+func chooseShell() string {
+	for _, path := range []string{"/bin/bash", "/usr/bin/bash", "/usr/local/bin/bash"} {
+		if _, err := exec.LookPath(path); err == nil {
+			return path
+		}
+	}
+	return "/bin/sh"
+}
+
+// chooseShellOptions makes a command of several lines stop at its first error. pipefail would break `| head`.
+func (a Action) chooseShellOptions() string {
+	if strings.Contains(a.Line, "\n") {
+		return "-ec"
+	}
+	return "-c"
+}
+
+func (a Account) newCredential() *syscall.Credential {
+	ids := &syscall.Credential{Uid: uint32(a.UID), Gid: uint32(a.GID)}
+	for _, group := range a.Groups {
+		ids.Groups = append(ids.Groups, uint32(group))
+	}
+	return ids
+}

@@ -1,0 +1,124 @@
+package action
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
+)
+
+// newOwnAction returns an action of the current user.
+func newOwnAction(t *testing.T, line string) Action {
+	user := strconv.Itoa(os.Geteuid())
+	if _, err := FindAccount(user); err != nil {
+		missing.Skipf(t, "%v", err)
+	}
+	return Action{Name: "x", Line: line, User: user, LockFile: filepath.Join(t.TempDir(), "lock")}
+}
+
+func TestActionWithAUserRunsInBash(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		missing.Skipf(t, "%v", err)
+	}
+	defer syscall.Umask(syscall.Umask(0o077))
+	for line, want := range map[string]string{
+		"echo {a,b}; echo c >&2":     "0 a b\n",
+		"false; umask":               "0 0022\n",
+		"false\necho late":           "1 ",
+		"yes | head -n 1\necho late": "0 y\nlate\n",
+		`[ . -ef ~ ] || [ ! -x ~ ]`:  "0 ",
+	} {
+		r := newOwnAction(t, line).runAsChild(t.Context())
+		if got := fmt.Sprint(r.Outcome.ExitCode, " ", r.Stdout); got != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+// Threat L14.
+func TestActionRunsAsItsUserOrNotAtAll(t *testing.T) {
+	a := newOwnAction(t, "echo $(id -un) $(id -G) $PWD > /dev/stderr")
+	a.User = "daemon"
+	r := a.runAsChild(t.Context())
+	if os.Geteuid() != 0 {
+		if r.Ending != NotStarted || !strings.Contains(r.Outcome.Problem, "only an agent that is root") {
+			t.Errorf("got %+v, want a refusal of the other user", r)
+		}
+		t.Skip("the rest needs root")
+	}
+	want, err := exec.Command("sh", "-c", "echo daemon $(id -G daemon) ~daemon").Output()
+	if err != nil || r.Stderr.String() != string(want) {
+		t.Errorf("got %+v, want %q (%v)", r, want, err)
+	}
+}
+
+// Threat L14: an earlier release ignores AsUser.
+func TestEarlierReleaseDoesNotRunAnActionWithAUser(t *testing.T) {
+	for user, want := range map[string]int{"": 7, "daemon": 126} {
+		order := Action{Line: "exit 7", User: user}.newOrder(time.Minute, 0)
+		if got := (Action{Line: order.Line}).runAsChild(t.Context()).Outcome.ExitCode; got != want {
+			t.Errorf("user %q: got the exit code %d, want %d", user, got, want)
+		}
+	}
+}
+
+func TestLargestAnswerPassesThroughSystemd(t *testing.T) {
+	fakeSystemdRun(t, runGivenCommand)
+	a := newOwnAction(t, "head -c 1048576 /dev/zero | tee /dev/stderr")
+	a.MaxAnswer = 1 << 20
+	if r, err := a.runAsService(t.Context(), time.Minute, nil); err != nil || len(r.Answer) != a.MaxAnswer {
+		t.Errorf("got %d bytes, %+v and %v, want %d bytes", len(r.Answer), r.Outcome, err, a.MaxAnswer)
+	}
+}
+
+func isAlive(pid string) bool {
+	arguments, _ := os.ReadFile("/proc/" + strings.TrimSpace(pid) + "/cmdline") // empty for a zombie
+	return len(arguments) > 0
+}
+
+func isIdle(a Action) bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return a.AwaitIdle(ctx) == nil
+}
+
+// Threat L14.
+func TestRunOfAKilledAgentNeverOverlapsTheNextRun(t *testing.T) {
+	a := newOwnAction(t, "true")
+	pidFile := filepath.Join(t.TempDir(), "pid")
+	agent := exec.CommandContext(t.Context(), "/proc/self/exe")
+	agent.Dir = filepath.Dir(a.LockFile)
+	agent.Env = []string{userVariable + "=" + a.User, runVariable + "=sleep 100 & echo $! > " + pidFile + "; wait"}
+	if err := agent.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var child []byte
+	waitUntil(t, func() bool { child, _ = os.ReadFile(pidFile); return len(child) > 0 })
+	ctx, cancel := context.WithTimeout(t.Context(), 3*lockPollInterval)
+	defer cancel()
+	if got := a.runAsChild(ctx).Outcome; !strings.Contains(got.Problem, "an earlier run") {
+		t.Errorf("got %+v, want a wait for the earlier run", got)
+	}
+	_ = agent.Process.Kill()
+	_ = agent.Wait()
+	waitUntil(t, func() bool { return isIdle(a) && !isAlive(string(child)) })
+}
+
+func TestDaemonOfAnActionSurvivesAndBlocksNothing(t *testing.T) {
+	a := newOwnAction(t, "sleep 100 >/dev/null 2>&1 & printf $!")
+	daemon := a.runAsChild(t.Context()).Stdout.String()
+	pid, err := strconv.Atoi(daemon)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Kill(pid, syscall.SIGKILL)
+	waitUntil(t, func() bool { return isIdle(a) && isAlive(daemon) })
+}
