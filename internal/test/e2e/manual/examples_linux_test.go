@@ -31,8 +31,8 @@ http {
 func TestGuideShowsTheExampleFiles(t *testing.T) {
 	page, comment := readPage(t, handlersPage), regexp.MustCompile(`(?m)^# .*\n`)
 	for _, file := range []string{
-		"all/handlers/query-disk", "web/handlers/restart", "web/handlers/purge",
-		"web/config.d/restart.yaml", "web/config.d/purge.yaml",
+		"all/handlers/query-disk", "jobs/config.d/jobs.yaml", "cache/handlers/purge",
+		"web/config.d/restart.yaml", "cache/config.d/purge.yaml",
 	} {
 		if want := comment.ReplaceAllString(readPage(t, "examples/site/"+file), ""); !strings.Contains(page, want) {
 			t.Errorf("%s lacks these lines of %s:\n%s", handlersPage, file, want)
@@ -50,7 +50,8 @@ func TestExampleHandlersRestartAndPurgeNginx(t *testing.T) {
 
 	web2, web3 := h["web-2"], h["web-3"]
 	for _, m := range []*machine.Machine{web2, web3} {
-		m.Write("etc/nginx/nginx.conf", cachingProxy, 0o644)
+		m.Write("etc/nginx/nginx.conf", "pid /run/nginx.pid;\nevents {}\n", 0o644)
+		m.MustRun("test", "!", "-e", "/var/cache/nginx") // as after a fresh installation
 		m.MustRun("sh", "-c", "mkdir -p /var/log/nginx /var/lib/nginx /var/cache && systemctl start nginx")
 	}
 	lines := regexp.MustCompile(`(?m)^web-\d +root@.*\n`).FindAllString(readPage(t, handlersPage), -1)
@@ -64,6 +65,9 @@ func TestExampleHandlersRestartAndPurgeNginx(t *testing.T) {
 			t.Errorf("%s: an nginx has kept its process, want a new process on both hosts", section)
 		}
 	}
+	web2.Write("etc/nginx/nginx.conf", cachingProxy, 0o644)
+	web2.MustRun("systemctl", "restart", "nginx")
+	h.onLaptop(0, "sed -i '/^web-2/s/$/ cache/' site/hosts")
 	expectPurge(web2, func() { h.runSections(t, handlersPage, nil, "Purge a cache") })
 	h.followPrintedEntries()
 
@@ -96,12 +100,13 @@ func newHostsWithExamples(t *testing.T) hosts {
 
 // followPrintedEntries installs copies of the handlers without entries. The entries in their errors must repair them.
 func (h hosts) followPrintedEntries() {
-	h.onLaptop(0, "(cd site/web/handlers && cp purge flush && sed s/restart-nginx/hup/ restart > reload)")
+	h.onLaptop(0, "cp site/cache/handlers/purge site/cache/handlers/flush")
+	h["laptop"].Write("root/site/cache/handlers/reload", "#!/bin/sh\nexec secgossip action hup\n", 0o755)
 	h.onLaptop(0, "secgossip apply site/hosts")
 	for name, pattern := range map[string]string{"flush": `handlers: \[.*}]`, "reload": `{actions: .*]}`} {
 		out := h.onLaptop(1, "secgossip event --wait=done --node web-2 "+name, pattern)
 		entry := strings.Replace(regexp.MustCompile(pattern).FindString(out), "COMMAND", "systemctl reload nginx", 1)
-		h["laptop"].Write("root/site/web/config.d/"+name+".yaml", entry+"\n", 0o644)
+		h["laptop"].Write("root/site/cache/config.d/"+name+".yaml", entry+"\n", 0o644)
 	}
 	h.onLaptop(0, "secgossip apply site/hosts")
 	h.onLaptop(0, "secgossip event --wait=done reload")

@@ -1,0 +1,28 @@
+# Four usual jobs. Keep those that you need, correct their users and paths, and add the folder "jobs" to your hosts.
+# An action has no sandbox, and each client with the grant for its event or query can start it.
+actions:
+  pull:
+    on: user:pull
+    user: www-data
+    run: |
+      cd /var/www/html
+      git pull --ff-only
+  upgrade:
+    on: user:upgrade
+    user: root
+    run: |
+      export DEBIAN_FRONTEND=noninteractive
+      apt-get update
+      apt-get -y -o Dpkg::Options::=--force-confold upgrade
+  dump:
+    on: user:dump
+    user: postgres
+    run: |
+      umask 077
+      pg_dumpall -f all.sql
+      gzip -f all.sql
+  logs:
+    on: query:logs
+    user: root
+    run: |
+      journalctl --unit nginx --lines 20 --no-pager
