@@ -42,7 +42,8 @@ func TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled(t *testing.T) {
 			if request.Scope != link.ScopeAll {
 				return link.Report{LateRuns: late}, nil
 			}
-			return link.Report{LateRuns: late, Restart: changedKeys}, nil
+			readme := link.UnusedFile{Record: new(secgossipv1.UnusedFile), MayBeIntended: true}
+			return link.Report{LateRuns: late, Restart: changedKeys, UnusedFiles: []link.UnusedFile{readme}}, nil
 		}))
 		expect := func(when string, wantKeys, wantLate int) {
 			t.Helper()
@@ -53,7 +54,9 @@ func TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled(t *testing.T) {
 		expect("at first", 0, 0)
 		changedKeys, late = []string{"bind"}, []link.LateRun{{Name: "deploy"}}
 		expect("right after a change", 0, 1)
-		time.Sleep(fileCheckInterval + time.Second)
+		time.Sleep(warningCheckInterval + time.Second)
+		expect("while only a harmless file is unused", 0, 1)
+		time.Sleep(fileCheckInterval)
 		expect("after the interval", 1, 1)
 		changedKeys = nil
 		expect("right after the repair", 1, 1)

@@ -100,9 +100,9 @@ func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry)
 		}
 	}
 	// A new program waits for a reload if the files already have its entry, which may name signers.
-	onDisk, running := r.inspectSettings().Settings, r.handlers.Stats()
+	isConfigured, running := r.inspectSettings().Settings.FindConfiguredHandlers(), r.handlers.Stats()
 	chosen.Handlers = slices.DeleteFunc(chosen.Handlers, func(spec handler.Spec) bool {
-		return spec.LacksEntry && onDisk.HasFolderEntry(spec.Name) &&
+		return spec.LacksEntry && isConfigured[spec.Name] &&
 			!slices.ContainsFunc(running, func(s handler.Stats) bool { return s.Spec.Name == spec.Name })
 	})
 	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {

@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,30 +16,44 @@ import (
 // folderPrefix begins the name of each handler of the folder.
 const folderPrefix = "handlers/"
 
-// findFolderEntry returns the handler for a program of the folder, without its path.
-func (s Settings) findFolderEntry(program string) handler.Spec {
-	name := folderPrefix + program
-	if i := slices.IndexFunc(s.folderEntries, func(e handler.Spec) bool { return e.Name == name }); i >= 0 {
-		return s.folderEntries[i]
+func indexByName(specs []handler.Spec) map[string]handler.Spec {
+	byName := make(map[string]handler.Spec)
+	for _, spec := range specs {
+		byName[spec.Name] = spec
 	}
-	return handler.Spec{Name: name, Filters: filtersForName(program), Settings: s.handlerRights, LacksEntry: true}
+	return byName
 }
 
-// HasFolderEntry reports whether an entry holds the settings for this handler of the folder, or names its program.
-func (s Settings) HasFolderEntry(name string) bool {
-	program := strings.TrimPrefix(name, folderPrefix)
-	return !s.findFolderEntry(program).LacksEntry || s.referencesProgram("handlers", program)
+// newDefaultEntry returns the handler for a program of the folder that has no entry, without its path.
+func (s Settings) newDefaultEntry(program string) handler.Spec {
+	return handler.Spec{
+		Name: folderPrefix + program, Filters: filtersForName(program), Settings: s.handlerRights, LacksEntry: true,
+	}
+}
+
+// FindConfiguredHandlers returns the names of the handlers of the folder that have an entry, or whose program the
+// settings name.
+func (s Settings) FindConfiguredHandlers() map[string]bool {
+	isConfigured := make(map[string]bool)
+	for _, entry := range s.folderEntries {
+		isConfigured[entry.Name] = true
+	}
+	for program := range s.findReferencedPrograms("handlers") {
+		isConfigured[folderPrefix+program] = true
+	}
+	return isConfigured
 }
 
 // CheckFolderEntries returns an error for each entry whose settings reach no program in files.
 func (s Settings) CheckFolderEntries(files []FolderEntry) (err error) {
 	s, _ = s.WithFolderHandlers(files)
+	isReferenced, handlers := s.findReferencedPrograms("handlers"), indexByName(s.Handlers)
 	for _, entry := range s.folderEntries {
-		if slices.ContainsFunc(s.Handlers, func(h handler.Spec) bool { return h.Name == entry.Name }) {
+		if _, isUsed := handlers[entry.Name]; isUsed {
 			continue
 		}
 		cause, fix := "the folder has no such program that can run", "correct the name, or install the program with mode 755"
-		if s.referencesProgram("handlers", strings.TrimPrefix(entry.Name, folderPrefix)) {
+		if isReferenced[strings.TrimPrefix(entry.Name, folderPrefix)] {
 			cause, fix = "other settings name that program", "keep only one of both"
 		}
 		err = errors.Join(err, fmt.Errorf("the entry for %q has no effect, because %s; %s", entry.Name, cause, fix))
@@ -48,10 +63,14 @@ func (s Settings) CheckFolderEntries(files []FolderEntry) (err error) {
 
 // ListAdvice returns the handlers that probably run for more events or clients than intended.
 func (s Settings) ListAdvice(files []FolderEntry) (advice []string) {
+	isInFolder := make(map[string]bool)
+	for _, file := range files {
+		isInFolder[filepath.Base(file.Path)] = true
+	}
 	for _, entry := range s.values.itemsOf("handlers") {
-		for _, file := range files {
-			name := filepath.Base(file.Path)
-			if len(entry.items.itemsOf("on")) == 0 && MentionsProgram(entry.items.Text("run"), "handlers", name) {
+		mentioned := findMentionedPrograms(entry.items.Text("run"), "handlers")
+		for _, name := range slices.Sorted(maps.Keys(mentioned)) {
+			if isInFolder[name] && len(entry.items.itemsOf("on")) == 0 {
 				advice = append(advice, fmt.Sprintf("%q runs for every event, because its entry has `run` and "+
 					"no `on`; replace `run` with `name: %s`, or add `on`", folderPrefix+name, name))
 			}

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,5 +58,24 @@ handler-network: yes
 	want := []string{"being-copied: copy", "broken: correct", "forgotten: chmod", "restart.sh: rename"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got the skipped files and fixes %q, want %q", got, want)
+	}
+}
+
+func TestCheckOfTheFolderGrowsLinearly(t *testing.T) {
+	countAllocations := func(count int) float64 {
+		text := "handlers:\n"
+		var files []FolderEntry
+		for i := range count {
+			text += fmt.Sprintf("- run: /srv/handlers/job%d\n", i)
+			files = append(files, FolderEntry{Path: fmt.Sprintf("/srv/handlers/job%d", i), Mode: 0o755, Size: 1})
+		}
+		chosen := mustParse(t, text)
+		return testing.AllocsPerRun(1, func() {
+			requireNoError(t, chosen.CheckFolderEntries(files))
+			chosen.ListAdvice(files)
+		})
+	}
+	if few, many := countAllocations(10), countAllocations(100); many > 20*few {
+		t.Errorf("got %v allocations for 100 files, want at most 20 times the %v for 10", many, few)
 	}
 }

@@ -25,6 +25,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 	for _, folder := range mistakenFolders {
 		dir := filepath.Join(string(f.home), folder)
 		entries, _ := os.ReadDir(dir) // most of these folders do not exist
+		isReferenced := s.findReferencedPrograms(folder)
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(dir, entry.Name())
 			stem, _, _ := strings.Cut(name, ".")
@@ -38,7 +39,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 						Fix:    "move it to config.d, and run `secgossip reload`",
 					})
 				}
-			case programNamePattern().MatchString(stem) && isScript(path) && !s.referencesProgram(folder, name):
+			case programNamePattern().MatchString(stem) && isScript(path) && !isReferenced[name]:
 				files = append(files, UnusedFile{
 					Path: path, Reason: fmt.Sprintf("%q does not run, because of its folder", path),
 					Fix: "move it to " + filepath.Join(f.home.Handlers(), stem), Filters: filtersForName(stem),
