@@ -13,7 +13,8 @@ jobs:
     # .ci/run installs packages of Debian. Its tests create network namespaces and start systemd.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --init
+      # A private cgroup namespace has no memory controller for the cgroups of the tests.
+      options: --privileged --init --cgroupns=host
     env:
       GOTOOLCHAIN: auto # the image turns the toolchain of go.mod off
     steps:
@@ -23,4 +24,12 @@ jobs:
           persist-credentials: false
       # The checkout belongs to another user than the container's root.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # The sandbox tests and Chromium need user namespaces, which Ubuntu denies to ordinary users.
+      - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      # .ci/run keeps Go's build cache here. A saved cache never changes, so each commit saves its own.
+      - uses: actions/cache@v4
+        with:
+          path: /var/cache/secgossip-ci/build
+          key: build-${{ hashFiles('go.sum') }}-${{ github.sha }}
+          restore-keys: build-${{ hashFiles('go.sum') }}-
       - run: .ci/run
