@@ -49,3 +49,20 @@ func TestTextsOfEarlierReleasesGetCodes(t *testing.T) {
 		}
 	}
 }
+
+// While a member has protocol 1.9 or lower, today's agents send no codes either.
+func TestTodaysTextsGetTheirCodes(t *testing.T) {
+	details := map[*Declaration]string{HandlerCannotRun: "it cannot run", HandlerSlow: "too slow"}
+	for _, d := range []*Declaration{
+		HandlerCannotRun, HandlerSlow, HandlerTimeout, HandlerDropped, HandlerChanged, HandlerFailed,
+		HandlerFailedForValue, HandlerIncomplete, ActionInterrupted, EventLate, EventsExpired, EventsLost, NotJoined,
+		NoAnswer, Flapping, NoKeeper, EpochBehind, FilesUnwritable, AuditUnwritable, ClockWrong, RestartNeeded,
+		TCPBlocked, UDPBlocked, UDPOutBlocked, RootOnHost, KeysStolen, NodeCopied, InvitationReused, StatementsEnded,
+		ValueFailed, ValueNotRun, ValueStarting, ValueRunning, ValuesDiffer,
+	} {
+		p := d.New("a", details[d], "c", "d", "e")
+		if got := CodeOfOlderText(p.What, FixOf(&p).String()); got != d.Code {
+			t.Errorf("%q: got %s, want %s", p.What, got, d.Code)
+		}
+	}
+}

@@ -8,7 +8,8 @@ import (
 )
 
 // Released formats carry a fix as text, and agents up to protocol 1.9 send no problem codes. This file reads and writes
-// these texts. No other code may read them. Do not update the phrases below when the text of a declaration changes.
+// these texts. No other code may read them. While such an agent is a member, newer agents omit their codes too. So the
+// phrases below must stay in this file and in the declarations.
 
 var quotedPattern = pattern.New("`(?:(keeper|root|other): )?([^`\n]+)`")
 

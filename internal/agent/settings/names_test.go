@@ -2,11 +2,13 @@ package settings
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -150,6 +152,35 @@ func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 		err := s.AddFileAndLine(cause)
 		if got := strings.TrimPrefix(err.Error(), at.Config()+": "); got != want+text || !errors.Is(err, cause) {
 			t.Errorf("got %q, want %q and the same cause", got, want+text)
+		}
+	}
+}
+
+// Other hosts receive the stripped error. It ends at punctuation, so a new wording could reveal a value.
+func TestNoSettingKeepsItsValueInAStrippedError(t *testing.T) {
+	at := homedir.Home(folder(t))
+	for format, keys := range map[string][]key{
+		"%s: %s\n": new(Settings).keys(),
+		"handlers:\n- run: /bin/true\n  %s: %s\n": handlerKeys(new(handler.Spec), new([]string)),
+		"actions:\n  a:\n    %s: %s\n":            new(actionEntry).keys(),
+	} {
+		errorCount := 0
+		for _, k := range keys {
+			for _, value := range []string{"hunter2", "hunter2 !/=,", "[hunter2, hunter2]", "{a: hunter2}", "*hunter2"} {
+				text := fmt.Sprintf(format, k.name, value)
+				requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
+				err := NewFiles(at, nil).Watch(nil).Inspect().Mistakes
+				if err == nil {
+					continue
+				}
+				errorCount++
+				if got := StripValueFromError(err.Error()); strings.Contains(got, "hunter2") {
+					t.Errorf("%q: got %q, want an error without the value", text, got)
+				}
+			}
+		}
+		if errorCount < len(keys) {
+			t.Errorf("%q: got %d errors, want at least %d", format, errorCount, len(keys))
 		}
 	}
 }
