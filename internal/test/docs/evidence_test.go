@@ -196,6 +196,7 @@ var defences = map[string]string{
 		"TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns TestAgeOfACorrectionCountsFromTheFirstList",
 	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
 	"K29": "TestFalseRefusalsGetFewSignaturesForAValue " +
+		"TestSignersNeverVanishSilently " +
 		"TestUnlistedKeyNeitherRunsNorCancels TestValueRunsOnlyWithTheRequestOfAListedKey TestRemovedKeyEndsItsWaitingRuns TestUnusableSignersAllowNoRun TestKeeperCannotChangeTheRequestOfAValue",
 	"K30": "TestNoSignatureOfAStolenRootKeyIsTrusted TestPlanNamesHostsThatTheThiefsListOmits " +
 		"TestNewRootKeyRepeatsNoListOfTheThief TestLaptopThiefEndsWithOneCommand TestEmergencyCanStopAfterEachStep",
@@ -301,6 +302,7 @@ var defences = map[string]string{
 		"TestHostileTextsReachAHandlerUnchangedOrNotAtAll TestHostileTextsStayInTheirVariablesOrAreRefused " +
 		"TestHostileTextsAreReadButNeverExecuted TestParsersRejectHostileNamesAndTags",
 	"C13": "TestHintOfAnotherHostIsItsSuggestion " +
+		"TestJSONHasNoControlOrDirectionCharacters " +
 		"TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
 		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextCannotControlTheTerminal",
 	"C14": "TestHangingHandlerDelaysNoOtherHandler TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
@@ -355,6 +357,8 @@ var defences = map[string]string{
 		"TestCheckedProgramRunsEvenIfItsPathIsReplaced TestExchangingTheProgramNeverRunsTheUncheckedOne " +
 		"TestProgramIsCheckedBeforeEveryRun TestProgramOfACommandLineIsChecked",
 	"L07": "TestReadableLinkRevealsNoPrivatePath TestReadableLinkCannotEnterTheUnfinishedTree " +
+		"TestRootOpensOnlyATrustedScriptForAnAction TestOtherUsersCannotEnterTheFolderOfTheSelfTest " +
+		"TestOtherUsersCannotOpenANewHome " +
 		"TestSelfTestChangesNoFileInItsSharedFolder TestUntrustedFileMustBeRegularAndSmall " +
 		"TestConfinedProcessCanAccessOnlyRequiredFiles TestPermissionsAreNotCopiedThroughALink " +
 		"TestUndoOfAListCopiesNoOtherFile TestListFollowsOnlyTheLinkThatWasChecked " +
@@ -422,6 +426,10 @@ var defences = map[string]string{
 		"TestIdleConnectionsDoNotBlockAProgram TestStalledProgramsTimeOut TestLongRequestIsRefusedWithAReason " +
 		"TestOtherProtocolsAreRefused",
 	"L14": "TestActionThroughALinkOfAHandlerIsRefused " +
+		"TestActionGetsNoDataOfItsEvent TestActionTakesOnlyItsOwnEventsFromAHandler " +
+		"TestActionRunsAsItsUserOrNotAtAll TestEarlierReleaseDoesNotRunAnActionWithAUser " +
+		"TestRunOfAKilledAgentNeverOverlapsTheNextRun TestMistakesInAnActionAreRefused " +
+		"TestActionNeverRunsAsTheNetworkProcess " +
 		"TestHandlerCanRequestOnlyItsOwnActions TestOnlyProcessesWithTheHandleGetAnAnswer FuzzRequestIsANameOrNothing " +
 		"TestActionInheritsOnlyTheAgentsUser TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
 }
