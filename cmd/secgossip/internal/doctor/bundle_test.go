@@ -10,7 +10,9 @@ import (
 func TestBundleHasNoSecrets(t *testing.T) {
 	b := &Bundle{Findings: map[string]string{
 		`handler "user:x=TOKEN=planted1 /bin/true -p \"planted2 x\""`: "no such file; token sgt_planted3",
-		"key": "-----BEGIN PRIVATE KEY-----\nplanted4\n-----END PRIVATE KEY-----",
+		"path":       "cannot open /bin/true",
+		"other host": "handler user:y=curl -u ops:planted13 failed for user:y",
+		"key":        "-----BEGIN PRIVATE KEY-----\nplanted4\n-----END PRIVATE KEY-----",
 	}}
 	b.addSettings(`bind: 203.0.113.7 # planted5
 retry-join: ["exec:/bin/ask --key planted6"]

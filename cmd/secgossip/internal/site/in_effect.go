@@ -29,7 +29,7 @@ func (c comparison) describeAgentState(state AgentState, isDryRun bool) (notes [
 		awaitsReload := isDryRun && hasSameTag(state.Tags, c.former.settings.Tags, name)
 		if !hasSameTag(state.Tags, tags, name) && !awaitsReload {
 			notes = append(notes, fmt.Sprintf("the tag %q of the files is not in effect. If `secgossip tags` has "+
-				"overridden it, %s", name, c.suggestTagCommand(state, name+"="+tags[name])))
+				"overridden it, %s", name, c.suggestTagCommand(state, name, tags[name])))
 		}
 	}
 	return notes
@@ -43,12 +43,13 @@ func hasSameTag(a, b map[string]string, name string) bool {
 
 // suggestTagCommand returns the fix for an overridden tag. The command names the host, because the laptop would
 // otherwise change the tags of its first agent.
-func (c comparison) suggestTagCommand(state AgentState, tag string) problem.Fix {
+func (c comparison) suggestTagCommand(state AgentState, name, value string) problem.Fix {
 	address := c.next.settings.RPC
 	if address.Addr().IsUnspecified() {
 		address = netip.AddrPortFrom(state.Addr, address.Port())
 	}
-	command := problem.Here("secgossip tags --rpc-addr {1} --set {2}", state.Node+"@"+address.String(), tag)
+	agent := state.Node + "@" + address.String()
+	command := problem.Here("secgossip tags --rpc-addr {1} --set {2}={3}", agent, name, value)
 	if address.Addr().IsLoopback() {
 		return problem.Do("run {} with a client on that host", command)
 	}

@@ -18,7 +18,7 @@ setpriv --reuid www-data --regid www-data --clear-groups env HOME=/var/origin sh
 	echo one > index.html; git add .; git commit -qm one; git clone -q . /var/www/html
 	echo two > index.html; git commit -qam two'
 
-mkdir -p /var/repo/app/DEBIAN /var/repo/app/etc /var/lib/dpkg /var/lib/apt/lists /var/cache/apt /var/log/apt
+mkdir -p /var/repo/app/DEBIAN /var/repo/app/etc /var/lib/dpkg /var/log/apt
 cd /var/repo
 echo /etc/app.conf > app/DEBIAN/conffiles
 for v in 1 2; do
@@ -28,7 +28,7 @@ for v in 1 2; do
 done
 cp app/DEBIAN/control Packages
 printf 'Filename: ./2.deb\nSize: %s\nSHA256: %.64s\n' "$(stat -c %s 2.deb)" "$(sha256sum 2.deb)" >> Packages
-rm -rf /etc/apt/sources.list.d /etc/apt/apt.conf.d
+mkdir -p /etc/apt/apt.conf.d /etc/apt/preferences.d /var/lib/apt/lists/partial /var/cache/apt/archives/partial
 echo 'deb [trusted=yes] file:/var/repo ./' > /etc/apt/sources.list
 dpkg -i 1.deb
 echo mine > /etc/app.conf
