@@ -142,7 +142,7 @@ func checkActionPrograms(line actionLine) error {
 	}
 	for _, program := range findAbsoluteExecutables(line) {
 		if err := sandbox.Check(program, os.Geteuid()); err != nil {
-			return adviseMove(program, err)
+			return fmt.Errorf("each executable file in the command counts as a program: %w", adviseMove(program, err))
 		}
 	}
 	return nil
