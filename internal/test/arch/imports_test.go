@@ -41,6 +41,13 @@ func (l layers) findRow(pkg string) int {
 	return -1
 }
 
+// findCommand returns the position of a package in commandOrder, or -1.
+func findCommand(pkg string) int {
+	return slices.IndexFunc(strings.Fields(commandOrder), func(name string) bool {
+		return isUnder(pkg, commandFolder+name)
+	})
+}
+
 // checkImports reports imports that lead to a higher layer or break a rule. A folder that the page does not list is
 // above all layers.
 func (t tree) checkImports() (problems []string) {
@@ -72,6 +79,9 @@ func (l layers) checkImport(pkg, imported string) string {
 	imported, isOurs := strings.CutPrefix(imported, module+"/")
 	if isOurs && l.findRow(imported) < l.findRow(pkg) {
 		return "imports lead downwards in the table of " + layersPage
+	}
+	if isOurs && strings.HasPrefix(imported, commandFolder) && findCommand(imported) < findCommand(pkg) {
+		return "a command package imports only later packages of commandOrder"
 	}
 	for _, r := range rules {
 		if imported == "net/netip" || !slices.Contains(strings.Fields(r.packages), pkg) {
