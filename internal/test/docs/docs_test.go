@@ -140,7 +140,11 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 		flags = append(flags, setting.Name)
 	}
 	ofOthers := regexp.MustCompile(`(systemd-creds|systemctl) .*`)
-	named := allMatches("--([a-z][a-z-]*)", read(t, "reference/commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), ""))
+	details := readHelp(t, "*")
+	for _, page := range strings.Fields("agent apply event evict invite keys pki query set status") {
+		details += read(t, "reference/"+page+".md")
+	}
+	named := allMatches("--([a-z][a-z-]*)", read(t, "reference/commands.md")+ofOthers.ReplaceAllString(details, ""))
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))
 	}
@@ -311,7 +315,7 @@ func TestServicePageIsRightAboutTheUnit(t *testing.T) {
 	for line, says := range map[string]string{
 		"RestartSec=5":      "starts again after 5 s",
 		"WatchdogSec=3min":  "stuck for 3 minutes",
-		"KillSignal=SIGINT": "Members see it leave and return, not fail",
+		"KillSignal=SIGINT": "Other hosts see it leave and return, not fail",
 	} {
 		if !strings.Contains(unit, "\n"+line+"\n") || !strings.Contains(page, says) {
 			t.Errorf("the unit does not have %s, or service.md does not say %q", line, says)

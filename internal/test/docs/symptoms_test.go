@@ -40,10 +40,10 @@ var symptoms = map[string]string{
 	"socket: Operation not permitted, curl exits with 7":     "TestSymptomsHaveTheCausesOfTheManual",
 	"peer rejected": "TestScripts/evict_node",
 	// Other log messages.
-	"unauthenticated traffic rejected":         "TestSymptomsHaveTheCausesOfTheManual",
-	"state file damaged, renamed to .bad":      "TestScripts/state",
-	"reading a state file, and the agent ends": "TestScripts/state",
-	"force-leave of this node refuted":         "TestScripts/life",
+	"unauthenticated traffic rejected":          "TestSymptomsHaveTheCausesOfTheManual",
+	"state file damaged, renamed to .bad":       "TestScripts/state",
+	"reading a state file, and the agent exits": "TestScripts/state",
+	"force-leave of this node refuted":          "TestScripts/life",
 }
 
 // symptomRows returns the first cell of each table row in troubleshooting.md, except for the codes.

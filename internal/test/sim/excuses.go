@@ -17,7 +17,7 @@ const (
 	diskIsFull     excuse = "configuration.md: It refuses the events, tags and gossip keys that it cannot store."
 	stateIsLost    excuse = "configuration.md: Without it, events of the last 2 minutes may run again"
 	noLiveKeeper   excuse = "keepers.md: Without a live keeper, the cluster keeps working, but you cannot invite"
-	hostEvicted    excuse = "stolen.md: Within a second, the other members refuse its keys"
+	hostEvicted    excuse = "stolen.md: Within a second, the other hosts refuse its keys"
 	clientEvicted  excuse = "stolen.md: Every host listed as `confirmed` now refuses alice"
 	issuerEvicted  excuse = "evict.md: so it lists their hosts only after the renewal."
 	signerRevoked  excuse = "protocol.md: **Signatures of a revoked issuer** are refused, whenever they were made."
@@ -33,7 +33,7 @@ const (
 	numberIsLower  excuse = "protocol.md: It prefers the highest number"
 	lamportIsAhead excuse = "handlers.md: an event through a host with a fast clock can win for up to 4 minutes."
 	valueEnded     excuse = "threats.md: `evict` and `status` name the other values, which a client must set again."
-	stepHostIsLost excuse = "event.md: A rollout stops if the host of the present step is lost."
+	stepHostIsLost excuse = "event.md: A rollout stops if the host of the current step is lost."
 )
 
 // onlyIf returns the excuse if its condition holds, and otherwise no excuse. cmp.Or combines several results.
