@@ -15,11 +15,12 @@ import (
 
 func newManCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:     "man DIR",
-		Short:   "Write the manual pages of all commands",
-		Example: "  secgossip man /usr/local/share/man/man1",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
-		Hidden:  true, // packages already include the pages
+		Use:   "man DIR",
+		Short: "Write the manual pages of all commands",
+		Example: `  # Install the manual pages for all users
+  secgossip man /usr/local/share/man/man1`,
+		Args:   cli.UsageArgs(cobra.ExactArgs(1)),
+		Hidden: true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
 				return problem.New(err, "name a folder that is there and that you may write to")

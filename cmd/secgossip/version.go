@@ -36,10 +36,11 @@ func versionOf(module string) string {
 
 func newVersionCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "version",
-		Short:   "Print the version",
-		Example: "  secgossip version",
-		RunE:    func(*cobra.Command, []string) error { return printVersion(e) },
+		Use:   "version",
+		Short: "Print the version",
+		Example: `  # Show which version is installed
+  secgossip version`,
+		RunE: func(*cobra.Command, []string) error { return printVersion(e) },
 	}
 }
 

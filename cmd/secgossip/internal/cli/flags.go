@@ -23,7 +23,7 @@ func (e *Env) AddGlobalFlags(root *cobra.Command) {
 	flags.StringVar(&e.homeDir, "home", "", "use the identity and settings in `DIR` "+
 		"(default $SECGOSSIP_HOME, else /etc/secgossip as root, else ~/.config/secgossip)")
 	flags.StringVar(&e.RPCAddr, "rpc-addr", "",
-		"call the agent at `[NODE@]HOST:PORT`, or a list with commas (default: see secgossip agents)")
+		"call the agent at `[NODE@]HOST:PORT`, or a comma-separated list (default: see secgossip agents)")
 	flags.BoolVar(&e.JSON, "json", false, "print the result as JSON")
 	flags.DurationVar(&e.Timeout, "timeout", DefaultTimeout, "wait this long for the agent")
 	root.SetFlagErrorFunc(FlagError)

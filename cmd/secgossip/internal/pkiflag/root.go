@@ -37,7 +37,7 @@ type RootFlags struct {
 // AddFlags adds --root-file and --passphrase-file. passphraseUsage is the help of the second flag.
 func (r *RootFlags) AddFlags(cmd *cobra.Command, passphraseUsage string) {
 	cmd.Flags().StringVar(&r.File, "root-file", "",
-		"if the home lacks the root key, copy it there from the backup `FILE` for this command")
+		"if the root key is not in the home, copy it there from the backup `FILE` for this command")
 	cmd.Flags().StringVar(&r.PassphraseFile, "passphrase-file", "", passphraseUsage)
 }
 

@@ -24,9 +24,9 @@ func AddNewPassphraseFlags(flags *pflag.FlagSet, source *prompt.NewSource, fileF
 func AddUnlockFlags(cmd *cobra.Command, unlock *homedir.Unlock) {
 	f := cmd.Flags()
 	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "",
-		"decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
+		"decrypt the host's keys with the passphrase in `FILE` (default from config.yaml)")
 	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "",
-		"decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
+		"decrypt the host's keys with the age identity in `FILE` (default from config.yaml)")
 }
 
 // KeySourceOf returns the source of the secret that decrypts the node's key files, and the state directory. A

@@ -44,7 +44,7 @@ func (a *AgentSetup) AddFlags(flags *pflag.FlagSet) {
 // AddSettingFlags adds the flags for the first settings of a host.
 func (a *AgentSetup) AddSettingFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&a.advertise, "advertise", nil,
-		"advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml; repeatable")
+		"advertise the public `ADDRESS[:PORT]` to other hosts; saved in config.yaml; repeatable")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil,
 		"run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
 	flags.StringArrayVar(&a.WritablePaths, "handler-writable", nil,

@@ -19,10 +19,11 @@ import (
 func NewActionCmd(e *cli.Env) *cobra.Command {
 	var limit time.Duration // no default, because the agent has its own limit
 	cmd := &cobra.Command{
-		Use:     "action NAME",
-		Short:   "Ask the agent to run an action for this handler",
-		Example: "  secgossip action reload-haproxy",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "action NAME",
+		Short: "Ask the agent to run an action for this handler",
+		Example: `  # Inside a handler, run the action that reloads HAProxy
+  secgossip action reload-haproxy`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if cmd.Flags().Changed("timeout") {

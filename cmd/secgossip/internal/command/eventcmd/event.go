@@ -45,9 +45,13 @@ func NewEventCmd(e *cli.Env) *cobra.Command {
 		return err
 	}
 	cmd := acceptPayloadArgument(&cobra.Command{
-		Use:     "event NAME [PAYLOAD]",
-		Short:   "Fire an event on every host",
-		Example: "  secgossip event --tag role=web.* --wait=done deploy v1.2.3\n  secgossip event --stdin <events.txt",
+		Use:   "event NAME [PAYLOAD]",
+		Short: "Fire an event on every host",
+		Example: `  # Deploy to the web hosts, and wait for their handlers
+  secgossip event --tag role=web.* --wait=done deploy v1.2.3
+
+  # Fire one event for each line of a file
+  secgossip event --stdin <events.txt`,
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
 		if req.Payload, err = readPayload(e, payload, rpcauth.MaxLargePayload); err != nil {
@@ -120,8 +124,8 @@ func NewEventCmd(e *cli.Env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&lines, "stdin", false, "read one event per line from stdin, as NAME PAYLOAD")
 	flags.BoolVar(&req.Coalesce, "coalesce", true, "allow a later event of the same name to replace this event")
-	flags.StringArrayVar(&req.Nodes, "node", nil, "send only to the node `NAME`; repeatable")
-	flags.StringArrayVar(&tags, "tag", nil, "send only to nodes whose tag matches `NAME=EXPRESSION`; repeatable")
+	flags.StringArrayVar(&req.Nodes, "node", nil, "send only to the host `NAME`; repeatable")
+	flags.StringArrayVar(&tags, "tag", nil, "send only to hosts whose tag matches `NAME=EXPRESSION`; repeatable")
 	flags.DurationVar(&req.Life, "ttl", rpcauth.DefaultEventLife, "let hosts accept the event for this long")
 	flags.Var(&wait, "wait", "wait for the hosts. `WHAT` is a duration to wait for delivery, "+
 		"or done[:DURATION] to wait for the handlers (done alone waits 5m)")

@@ -22,11 +22,20 @@ func NewGetCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get [NAME]",
 		Short: "Show a value and the progress of each host",
-		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n" +
-			"  secgossip get --history deploy\n  secgossip get",
+		Example: `  # Show which release each host is running
+  secgossip get deploy
+
+  # Wait until the hosts have applied it
+  secgossip get --wait deploy
+
+  # See who deployed what
+  secgossip get --history deploy
+
+  # List all values
+  secgossip get`,
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 	}
-	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, at most 5m or as long as --timeout")
+	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, for up to 5m unless you set --timeout")
 	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")
 	var showsOutput bool
 	addOutputFlag(cmd, &showsOutput)

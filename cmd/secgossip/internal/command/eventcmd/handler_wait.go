@@ -17,7 +17,7 @@ type handlerWait struct {
 
 // addOutputFlag adds the flag --output.
 func addOutputFlag(cmd *cobra.Command, showsOutput *bool) {
-	cmd.Flags().BoolVar(showsOutput, "output", false, "print the output of the handlers during the wait")
+	cmd.Flags().BoolVar(showsOutput, "output", false, "show handler output while waiting")
 }
 
 // checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.

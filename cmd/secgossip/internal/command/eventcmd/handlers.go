@@ -57,9 +57,10 @@ func viewOfUnusedFile(f *secgossipv1.UnusedFile) unusedFileView {
 // NewHandlersCmd returns the command `handlers` with its subcommands.
 func NewHandlersCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "handlers",
-		Short:   "List handlers and their status",
-		Example: "  secgossip handlers",
+		Use:   "handlers",
+		Short: "List handlers and their status",
+		Example: `  # List the handlers on the agent's host
+  secgossip handlers`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest))

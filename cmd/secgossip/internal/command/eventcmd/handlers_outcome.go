@@ -24,10 +24,11 @@ const maxUnknownHosts = 16
 func newOutcomeCmd(e *cli.Env) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use:     "outcome ID",
-		Short:   "Show the handler results of an event on each host",
-		Example: "  secgossip handlers outcome 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 --wait",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "outcome ID",
+		Short: "Show the handler results of an event on each host",
+		Example: `  # Wait for the results of an event that you fired earlier
+  secgossip handlers outcome 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 --wait`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := cluster.ParseEventID(args[0])
 			if err != nil {
@@ -40,7 +41,7 @@ func newOutcomeCmd(e *cli.Env) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all runs have ended")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all runs have finished")
 	return cmd
 }
 

@@ -25,9 +25,10 @@ func newRunsCmd(e *cli.Env) *cobra.Command {
 	var eventID, node string
 	var handler, limit uint32
 	cmd := &cobra.Command{
-		Use:     "runs",
-		Short:   "Show the latest runs of handlers",
-		Example: "  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7",
+		Use:   "runs",
+		Short: "Show the latest runs of handlers",
+		Example: `  # See what the handlers printed for one event
+  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id, err := hex.DecodeString(eventID); err != nil || eventID != "" && len(id) != 16 {
 				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them",

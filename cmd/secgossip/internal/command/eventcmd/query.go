@@ -64,9 +64,10 @@ func NewQueryCmd(e *cli.Env) *cobra.Command {
 	var tags []string
 	var noAck bool
 	cmd := acceptPayloadArgument(&cobra.Command{
-		Use:     "query NAME [PAYLOAD]",
-		Short:   "Send a query to every host and show the answers",
-		Example: "  secgossip query --tag role=web.* load 1m",
+		Use:   "query NAME [PAYLOAD]",
+		Short: "Send a query to every host and show the answers",
+		Example: `  # Send the query load, with the payload 1m, to the web hosts
+  secgossip query --tag role=web.* load 1m`,
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
 		if req.Payload, err = readPayload(e, payload, rpcauth.MaxQueryPayload); err != nil {
@@ -84,11 +85,11 @@ func NewQueryCmd(e *cli.Env) *cobra.Command {
 		return showQuery(cmd.Context(), e, &req, noAck)
 	})
 	flags := cmd.Flags()
-	flags.StringArrayVar(&req.Nodes, "node", nil, "ask only the node `NAME`; repeatable")
-	flags.StringArrayVar(&tags, "tag", nil, "ask only nodes whose tag matches `NAME=EXPRESSION`; repeatable")
+	flags.StringArrayVar(&req.Nodes, "node", nil, "ask only the host `NAME`; repeatable")
+	flags.StringArrayVar(&tags, "tag", nil, "ask only hosts whose tag matches `NAME=EXPRESSION`; repeatable")
 	flags.DurationVar(&req.Timeout, "timeout", 0,
 		"wait this long for replies (default: based on the cluster size, as in Serf)")
-	flags.BoolVar(&noAck, "no-ack", false, "request no acknowledgements")
+	flags.BoolVar(&noAck, "no-ack", false, "do not request acknowledgements")
 	e.CompleteNodeFlag(cmd, "node")
 	flags.IntVar(&req.Relay, "relay-factor", 0, "also relay each reply through this `NUMBER` of hosts, 0 to 255")
 	return cmd

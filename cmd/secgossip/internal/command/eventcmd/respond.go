@@ -18,9 +18,10 @@ import (
 // NewRespondCmd returns the command `respond`.
 func NewRespondCmd(e *cli.Env) *cobra.Command {
 	return acceptPayloadArgument(&cobra.Command{
-		Use:     "respond ID [PAYLOAD]",
-		Short:   "Answer a query on behalf of the agent's host",
-		Example: "  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42",
+		Use:   "respond ID [PAYLOAD]",
+		Short: "Answer a query on behalf of the agent's host",
+		Example: `  # Answer a query with 0.42
+  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42`,
 	}, func(cmd *cobra.Command, id string, args []string) error {
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {
 			return fmt.Errorf("%w: query id %.40q: want 32 hexadecimal digits, as stream shows them", session.ErrUsage,

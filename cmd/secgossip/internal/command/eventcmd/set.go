@@ -38,14 +38,18 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 func NewSetCmd(e *cli.Env) *cobra.Command {
 	var waits, showsOutput bool
 	cmd := &cobra.Command{
-		Use:     "set NAME VALUE",
-		Short:   "Set a value for the handlers of present and later hosts",
-		Example: "  secgossip set --wait deploy v1.2.4\n  secgossip set --rolling 1 deploy v1.3.0",
+		Use:   "set NAME VALUE",
+		Short: "Store a value on every host, including those that join later",
+		Example: `  # Deploy everywhere at once, and wait for the results
+  secgossip set --wait deploy v1.2.4
+
+  # Deploy to one host at a time
+  secgossip set --rolling 1 deploy v1.3.0`,
 		Args: cli.WithArgsHint(cli.UsageArgs(cobra.ExactArgs(2)), "=",
 			"put a space between the name and the value, not ="),
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
-	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
+	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "time limit for --wait, or for each --rolling step")
 	cmd.Flags().BoolVar(&waits, "wait", false, "wait for the handlers, and show the result on each host")
 	rolling := addRollingFlag(cmd)
 	addOutputFlag(cmd, &showsOutput)

@@ -9,8 +9,9 @@ import (
 // NewBanCmd returns the command `ban`.
 func NewBanCmd(e *cli.Env) *cobra.Command {
 	return (&revokeCommand{e: e}).configureCmd(&cobra.Command{
-		Use:     "ban [client|node] NAME",
-		Short:   "Lock out a host or client and block its name",
-		Example: "  secgossip ban node web-7",
+		Use:   "ban [client|node] NAME",
+		Short: "Lock out a host or client and block its name",
+		Example: `  # Keep the host web-7 out for good
+  secgossip ban node web-7`,
 	}, completeRevocable(e))
 }

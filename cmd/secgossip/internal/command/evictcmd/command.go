@@ -41,7 +41,7 @@ func (c *revokeCommand) configureCmd(cmd *cobra.Command, complete cobra.Completi
 	}
 	cmd.Flags().StringVar(&c.req.Reason, "reason", "", "record `TEXT` as the reason, at most 64 bytes")
 	cmd.Flags().StringVar(&c.via, "via", "",
-		"sign with the root key here, and fetch records by ssh from the member `HOST`")
+		"sign with the root key here, using records fetched over ssh from the cluster host `HOST`")
 	c.root.AddFlags(cmd, "sign with the root key, and read its passphrase from `FILE` (- for stdin)")
 	return cmd
 }

@@ -32,8 +32,14 @@ func NewEvictCmd(e *cli.Env) *cobra.Command {
 	cmd := c.configureCmd(&cobra.Command{
 		Use:   "evict [client|node] NAME",
 		Short: "Lock out a host or client that is stolen or untrusted",
-		Example: "  secgossip evict web-7 --reason stolen\n  secgossip evict client alice --with-invited\n" +
-			"  secgossip evict web-1 --since 2026-12-20 --via root@198.51.100.9",
+		Example: `  # Lock out a stolen host
+  secgossip evict web-7 --reason stolen
+
+  # Lock out alice and everyone she invited
+  secgossip evict client alice --with-invited
+
+  # Recover from the theft of the keeper web-1, which was safe until that date
+  secgossip evict web-1 --since 2026-12-20 --via root@198.51.100.9`,
 	}, completeRevocable(e))
 	c.theft = &recoveryCommand{revokeCommand: c}
 	c.theft.addFlags(cmd)

@@ -15,12 +15,14 @@ import (
 )
 
 func (c *recoveryCommand) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "end the theft of a keeper or laptop that was safe until `TIME`")
-	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep these `NAMES` too, or only these without --since")
+	cmd.Flags().StringVar(&c.sinceFlag, "since", "",
+		"recover from the theft of a keeper or laptop that was safe until `TIME`")
+	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil,
+		"also keep the hosts with these `NAMES`; without --since, keep only these")
 	cmd.Flags().StringSliceVar(&c.leftOut, "without", nil, "keep the hosts with these `NAMES` off the trust list")
 	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
 	cmd.Flags().BoolVar(&c.hasNewKey, "new-key", false, pkiflag.NewKeyUsage)
-	cmd.Flags().BoolVar(&c.isRepeat, "again", false, "sign a new trust list, and not a correction")
+	cmd.Flags().BoolVar(&c.isRepeat, "again", false, "sign a new trust list instead of correcting the previous one")
 	pkiflag.AddNewPassphraseFlags(cmd.Flags(), &c.newPassphrase, "new-passphrase-file",
 		"for a stolen laptop, read the new root key's passphrase from `FILE`")
 }

@@ -9,8 +9,9 @@ import (
 // NewUnbanCmd returns the command `unban`.
 func NewUnbanCmd(e *cli.Env) *cobra.Command {
 	return (&revokeCommand{e: e}).configureCmd(&cobra.Command{
-		Use:     "unban [client|node] NAME",
-		Short:   "Lift a ban, so that the name can be invited again",
-		Example: "  secgossip unban node web-7",
+		Use:   "unban [client|node] NAME",
+		Short: "Lift a ban, so that the name can be invited again",
+		Example: `  # Allow a host named web-7 to be invited again
+  secgossip unban node web-7`,
 	}, completeBannedNames(e))
 }

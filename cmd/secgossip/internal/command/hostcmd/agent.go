@@ -32,8 +32,8 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Run the agent",
-		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 " +
-			"--event-handler user:deploy=/usr/local/bin/deploy",
+		Example: `  # Run on a public address, with a handler for the deploy event
+  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			flags, badTags := settingsOfFlags(e, cmd.Flags())
 			if !check {

@@ -21,10 +21,11 @@ import (
 func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 	var prune bool
 	cmd := &cobra.Command{
-		Use:     "force-leave NODE",
-		Short:   "Mark a dead host as left",
-		Example: "  secgossip force-leave --prune web-7",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "force-leave NODE",
+		Short: "Mark a dead host as left",
+		Example: `  # Remove a dead host from the member list
+  secgossip force-leave --prune web-7`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				return forceLeave(ctx, e, s, args[0], prune)
@@ -32,7 +33,7 @@ func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.ValidArgsFunction = e.CompleteMembers(1, string(secgossip.StatusFailed), string(secgossip.StatusLeft))
-	cmd.Flags().BoolVar(&prune, "prune", false, "remove the member from the list at once")
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove the host from the member list at once")
 	return cmd
 }
 

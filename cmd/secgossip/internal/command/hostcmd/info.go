@@ -19,9 +19,10 @@ import (
 // NewInfoCmd returns the command `info`.
 func NewInfoCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "info",
-		Short:   "Show agent statistics",
-		Example: "  secgossip info --json",
+		Use:   "info",
+		Short: "Show agent statistics",
+		Example: `  # Print the statistics for a script
+  secgossip info --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))

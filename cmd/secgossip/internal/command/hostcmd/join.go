@@ -32,10 +32,11 @@ type joinFailureView struct {
 // NewJoinCmd returns the command `join`.
 func NewJoinCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "join ADDRESS...",
-		Short:   "Join the cluster through the addresses of members",
-		Example: "  secgossip join 203.0.113.7 203.0.113.8:7946",
-		Args:    cli.UsageArgs(cobra.MinimumNArgs(1)),
+		Use:   "join ADDRESS...",
+		Short: "Join the cluster through other hosts",
+		Example: `  # Contact two hosts of the cluster
+  secgossip join 203.0.113.7 203.0.113.8:7946`,
+		Args: cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.ContainsFunc(args, sanitize.HasSecret) { // the agent would log it, and might send it to DNS
 				return problem.New(errors.New("cannot join: expected an address, but an argument is a secret"),

@@ -24,9 +24,10 @@ type leaveCommand struct{ e *cli.Env }
 func NewLeaveCmd(e *cli.Env) *cobra.Command {
 	c := leaveCommand{e}
 	return &cobra.Command{
-		Use:     "leave",
-		Short:   "Remove the agent's host from the cluster permanently",
-		Example: "  secgossip leave",
+		Use:   "leave",
+		Short: "Remove the agent's host from the cluster permanently",
+		Example: `  # Leave before you switch this host off for good
+  secgossip leave`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallWith(cmd.Context(), c.openSession, func(ctx context.Context, s *session.Session) error {
 				announceHost(e, s, "stopping")

@@ -22,9 +22,10 @@ import (
 func NewReloadCmd(e *cli.Env) *cobra.Command {
 	var service bool
 	cmd := &cobra.Command{
-		Use:     "reload",
-		Short:   "Reload the agent's settings and identity",
-		Example: "  secgossip reload",
+		Use:   "reload",
+		Short: "Reload the agent's settings and identity",
+		Example: `  # Apply the settings that you have edited
+  secgossip reload`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if service {
 				return reloadService(cmd.Context(), e)

@@ -23,9 +23,10 @@ import (
 func NewTagsCmd(e *cli.Env) *cobra.Command {
 	var set, deleted []string
 	cmd := &cobra.Command{
-		Use:     "tags",
-		Short:   "Change the tags of the agent's host",
-		Example: "  secgossip tags --set role=web --delete canary",
+		Use:   "tags",
+		Short: "Change the tags of the agent's host",
+		Example: `  # Set one tag and delete another
+  secgossip tags --set role=web --delete canary`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
 				return fmt.Errorf("%w: nothing to change: use --set or --delete", session.ErrUsage)

@@ -22,18 +22,20 @@ import (
 // NewKeysCmd returns the command `keys` with its subcommands.
 func NewKeysCmd(e *cli.Env) *cobra.Command {
 	steps := cli.HideCommands(newKeysInstallCmd(e), newKeysUseCmd(e), newKeysRemoveCmd(e))
-	return cli.NewGroupCmd("keys", "List and rotate gossip keys", "  secgossip keys rotate",
+	return cli.NewGroupCmd("keys", "List and rotate gossip keys",
+		"  # Replace the gossip key now\n  secgossip keys rotate",
 		append([]*cobra.Command{newKeysStatusCmd(e), newKeysListCmd(e), newRotateCmd(e), newResealCmd(e)}, steps...)...)
 }
 
 func newRotateCmd(e *cli.Env) *cobra.Command {
 	req := new(secgossipv1.RotateKeysRequest)
 	cmd := configureRotationCmd(e, &cobra.Command{
-		Use:     "rotate",
-		Short:   "Replace the gossip key on all nodes",
-		Example: "  secgossip keys rotate --dry-run",
+		Use:   "rotate",
+		Short: "Replace the gossip key on all hosts",
+		Example: `  # See which hosts a rotation would reach
+  secgossip keys rotate --dry-run`,
 	}, req)
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show which members a rotation would reach")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show which hosts a rotation would reach")
 	return cmd
 }
 
@@ -44,9 +46,10 @@ var errTypedKey = problem.New(
 
 func newKeysInstallCmd(e *cli.Env) *cobra.Command {
 	return configureRotationCmd(e, &cobra.Command{
-		Use:     "install",
-		Short:   "Create a new gossip key and send it to all nodes",
-		Example: "  secgossip keys install",
+		Use:   "install",
+		Short: "Create a new gossip key and send it to all hosts",
+		Example: `  # Distribute a new key without using it yet
+  secgossip keys install`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return errTypedKey
@@ -58,19 +61,21 @@ func newKeysInstallCmd(e *cli.Env) *cobra.Command {
 
 func newKeysUseCmd(e *cli.Env) *cobra.Command {
 	return configureRotationCmd(e, &cobra.Command{
-		Use:     "use [N]",
-		Short:   "Switch all nodes to epoch N (default: the newest)",
-		Example: "  secgossip keys use 7",
-		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
+		Use:   "use [N]",
+		Short: "Switch all hosts to gossip key N (default: the newest)",
+		Example: `  # Start encrypting with key 7
+  secgossip keys use 7`,
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_USE})
 }
 
 func newKeysRemoveCmd(e *cli.Env) *cobra.Command {
 	return configureRotationCmd(e, &cobra.Command{
-		Use:     "remove N",
-		Short:   "Remove an unused epoch from all nodes",
-		Example: "  secgossip keys remove 6",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "remove N",
+		Short: "Remove an unused gossip key from all hosts",
+		Example: `  # Remove key 6 once all hosts use a newer one
+  secgossip keys remove 6`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_REMOVE})
 }
 

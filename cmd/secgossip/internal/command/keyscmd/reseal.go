@@ -18,9 +18,10 @@ func newResealCmd(e *cli.Env) *cobra.Command {
 	var machine bool
 	var passphrase prompt.NewSource
 	cmd := &cobra.Command{
-		Use:     "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
-		Short:   "Encrypt the node's key files with another secret",
-		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
+		Use:   "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
+		Short: "Encrypt this host's key files with a different secret",
+		Example: `  # Protect the keys with a random passphrase
+  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			if err := passphrase.CheckFlags(home); err != nil {
 				return err

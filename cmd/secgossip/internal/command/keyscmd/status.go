@@ -31,9 +31,10 @@ type epochView struct {
 
 func newKeysListCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
-		Short:   "List the agent's epochs, without the secret keys",
-		Example: "  secgossip keys list --json",
+		Use:   "list",
+		Short: "List the agent's gossip keys, without their secrets",
+		Example: `  # List the keys for a script
+  secgossip keys list --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
@@ -67,9 +68,10 @@ func epochRows(views []epochView) [][]string {
 
 func newKeysStatusCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "status",
-		Short:   "Show the epoch of each node and the acting keeper",
-		Example: "  secgossip keys status",
+		Use:   "status",
+		Short: "Show each host's gossip key and the acting keeper",
+		Example: `  # Check that all hosts use the current key
+  secgossip keys status`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))

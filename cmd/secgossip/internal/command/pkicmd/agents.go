@@ -26,23 +26,29 @@ type agentView struct {
 // NewAgentsCmd returns the command `agents` with its subcommands.
 func NewAgentsCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "agents",
-		Short:   "List the agents that this client calls",
-		Example: "  secgossip agents",
-		RunE:    withAgentList(e, func(context.Context, *cli.Env, *agentlist.List, []string) error { return nil }),
+		Use:   "agents",
+		Short: "List the agents that this client calls",
+		Example: `  # See which of your agents answer
+  secgossip agents`,
+		RunE: withAgentList(e, func(context.Context, *cli.Env, *agentlist.List, []string) error { return nil }),
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use:     "add [NODE@HOST:PORT]...",
-		Short:   "Add agents, by default all keepers that answer",
-		Example: "  secgossip agents add\n  secgossip agents add web-3@192.0.2.33:7373",
-		Args:    cobra.ArbitraryArgs,
-		RunE:    withAgentList(e, addAgents),
+		Use:   "add [NODE@HOST:PORT]...",
+		Short: "Add agents, by default all keepers that answer",
+		Example: `  # Add all keepers that answer
+  secgossip agents add
+
+  # Add one agent by name and address
+  secgossip agents add web-3@192.0.2.33:7373`,
+		Args: cobra.ArbitraryArgs,
+		RunE: withAgentList(e, addAgents),
 	}, &cobra.Command{
-		Use:     "remove NODE",
-		Short:   "Stop calling the agent of a node",
-		Example: "  secgossip agents remove web-1",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
-		RunE:    withAgentList(e, removeAgent),
+		Use:   "remove NODE",
+		Short: "Stop calling a host's agent",
+		Example: `  # Stop calling web-1
+  secgossip agents remove web-1`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
+		RunE: withAgentList(e, removeAgent),
 	})
 	return cmd
 }

@@ -25,10 +25,11 @@ import (
 
 func newInspectCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "inspect FILE",
-		Short:   "Show the content of a certificate, credential or token",
-		Example: "  secgossip pki inspect /etc/secgossip/node/node.crt",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "inspect FILE",
+		Short: "Show the content of a certificate, credential or token",
+		Example: `  # Show the certificate in this host's home
+  secgossip pki inspect /etc/secgossip/node/node.crt`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			content, err := readInspectInput(e, args[0])
 			if err != nil {

@@ -29,10 +29,11 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 	var life time.Duration
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
-		Use:     "node NAME --out DIR",
-		Short:   "Issue a node identity for a folder or a pipe",
-		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "node NAME --out DIR",
+		Short: "Issue a host identity to a folder or a pipe",
+		Example: `  # Prepare a home for web-2 in the folder web-2
+  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.NodeOrder{Life: life, OnUnlisted: newUnlistedWarning(e)}
 			if err := pkiflag.CheckLifetime(life); err != nil {
@@ -105,9 +106,11 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
 	flags.StringVar(&out, "out", "", outUsage)
-	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, "+
-		"which rotates gossip keys and issues identities; it needs the root key (default none)")
-	flags.StringArrayVar(&advertise, "advertise", nil, "let the node advertise the public `ADDRESS[:PORT]`; repeatable")
+	flags.StringVar(&role, "role", "",
+		"give the host this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it "+
+			"requires the root key (default none)")
+	flags.StringArrayVar(&advertise, "advertise", nil,
+		"let the host advertise the public `ADDRESS[:PORT]`; repeatable")
 	flags.StringArrayVar(&grants, "grant", nil,
 		"also issue a client with this `GRANT`, for commands on that host; repeatable")
 	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
@@ -137,10 +140,11 @@ func newIssueClientCmd(e *cli.Env) *cobra.Command {
 	var life time.Duration
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
-		Use:     "client NAME --grant GRANT --out DIR",
-		Short:   "Issue a client identity with the given grants",
-		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "client NAME --grant GRANT --out DIR",
+		Short: "Issue a client identity with the given grants",
+		Example: `  # Create a client for the events that begin with deploy-
+  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.ClientOrder{
 				Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: pkiflag.ClientRPC(e),

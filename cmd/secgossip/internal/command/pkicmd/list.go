@@ -50,9 +50,10 @@ type identitiesView struct {
 
 func newPKIListCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
-		Short:   "List nodes, clients and CAs with their expiry",
-		Example: "  secgossip pki list",
+		Use:   "list",
+		Short: "List hosts, clients and signing keys with their expiry dates",
+		Example: `  # See who has access, and until when
+  secgossip pki list`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			home, dir, err := e.HomeWithStateDir()
 			if err != nil {

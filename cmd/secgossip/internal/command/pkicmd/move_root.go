@@ -17,10 +17,11 @@ func newMoveRootCmd(e *cli.Env) *cobra.Command {
 	var passphraseFile string
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
-		Use:     "move-root FILE",
-		Short:   "Move the root key from this host to an encrypted file",
-		Example: "  secgossip pki move-root root.backup",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "move-root FILE",
+		Short: "Move the root key from this host to an encrypted file",
+		Example: `  # Move the root key into the file root.backup
+  secgossip pki move-root root.backup`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.BackupOptions{WorkFactor: e.WorkFactor}
 			if order.Unlock, order.StateDir, err = pkiflag.KeySourceOf(home, unlock); err != nil {

@@ -18,10 +18,11 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 	var grants []string
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
-		Use:     "narrow ID --grant GRANT --out FILE",
-		Short:   "Issue a replacement token with fewer grants",
-		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "narrow ID --grant GRANT --out FILE",
+		Short: "Issue a replacement token with fewer grants",
+		Example: `  # Create a token with only the members:read grant
+  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			order := homedir.NarrowTokenOptions{ID: args[0], OnUnlisted: newUnlistedWarning(e)}
 			if order.Grants, err = pkiflag.ParseGrants(grants); err != nil {

@@ -16,9 +16,10 @@ import (
 // newRelayCmd returns the command that --via runs on a host.
 func newRelayCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "relay",
-		Short:   "Serve a command with --via on another machine",
-		Example: "  secgossip pki relay",
+		Use:   "relay",
+		Short: "Carry out the requests of a remote --via command",
+		Example: `  # Commands with --via run this on the host for you
+  secgossip pki relay`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			server := via.Server{
 				Home:       home,

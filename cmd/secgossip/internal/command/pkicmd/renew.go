@@ -20,9 +20,10 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 	var destination string
 	var hasNewKey bool
 	cmd := &cobra.Command{
-		Use:     "renew",
-		Short:   "Renew a keeper's issuing CA, or a laptop's client",
-		Example: "  secgossip pki renew --via root@203.0.113.7",
+		Use:   "renew",
+		Short: "Renew a laptop's client, or a keeper's issuing certificates",
+		Example: `  # Renew this laptop's expired client
+  secgossip pki renew --via root@203.0.113.7`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			if destination != "" {
 				return renewVia(cmd.Context(), e, home, destination, root, hasNewKey)
@@ -53,7 +54,7 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	root.AddFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
 	cmd.Flags().StringVar(&destination, "via", "",
-		"certify this home's client again, with the records of the member `HOST`")
+		"renew this home's client, using the records of the cluster host `HOST`")
 	cmd.Flags().BoolVar(&hasNewKey, "new-key", false, pkiflag.NewKeyUsage)
 	return cmd
 }

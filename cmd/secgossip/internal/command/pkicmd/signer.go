@@ -15,9 +15,10 @@ import (
 
 func newSignerCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "signer",
-		Short:   "Print this client's line for a file of signers",
-		Example: "  secgossip pki signer",
+		Use:   "signer",
+		Short: "Print this client's public key for a signers file",
+		Example: `  # Print the key to add to a signers file
+  secgossip pki signer`,
 		RunE: e.WithHome(func(_ *cobra.Command, _ []string, home homedir.Home) error {
 			own, err := home.LoadClient(time.Now())
 			if err != nil {

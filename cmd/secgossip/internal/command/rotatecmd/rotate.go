@@ -30,9 +30,10 @@ type rootRotation struct {
 func NewRotateRootCmd(e *cli.Env) *cobra.Command {
 	r := &rootRotation{e: e, Rotation: rootkey.Rotation{Warn: e.Warn}}
 	cmd := &cobra.Command{
-		Use:     "rotate",
-		Short:   "Replace the cluster's root key",
-		Example: "  secgossip pki rotate --passphrase-file root.pass --create-passphrase-file new.pass",
+		Use:   "rotate",
+		Short: "Replace the cluster's root key",
+		Example: `  # Replace the root key, and save a random passphrase for it in new.pass
+  secgossip pki rotate --passphrase-file root.pass --create-passphrase-file new.pass`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
@@ -43,9 +44,9 @@ func NewRotateRootCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddNewPassphraseFlags(cmd.Flags(), &r.newPassphrase, "new-passphrase-file",
 		"read the new root key's passphrase from `FILE`")
 	e.AddLongTimeout(cmd)
-	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show the progress of each member")
+	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show each host's progress")
 	cmd.Flags().BoolVar(&r.isDryRun, "dry-run", false, "only check the preconditions")
-	cmd.Flags().StringSliceVar(&r.SkippedNodes, "without", nil, "do not wait for the member `NAME`; repeatable")
+	cmd.Flags().StringSliceVar(&r.SkippedNodes, "without", nil, "do not wait for the host `NAME`; repeatable")
 	e.CompleteNodeFlag(cmd, "without")
 	cmd.Flags().BoolVar(&r.isRepeat, "again", false, "start another rotation, or restart an unfinished rotation")
 	return cmd

@@ -33,11 +33,12 @@ func NewImportSerfCmd(e *cli.Env) *cobra.Command {
 	var out string
 	var besideSerf bool
 	cmd := &cobra.Command{
-		Use:     "import-serf FILE|FOLDER...",
-		Short:   "Translate the settings of a Serf agent",
-		Example: "  secgossip import-serf /etc/serf",
-		Args:    cli.UsageArgs(cobra.MinimumNArgs(1)),
-		RunE:    func(_ *cobra.Command, args []string) error { return importSerf(e, args, out, besideSerf) },
+		Use:   "import-serf FILE|FOLDER...",
+		Short: "Translate the settings of a Serf agent",
+		Example: `  # Convert all settings files in /etc/serf
+  secgossip import-serf /etc/serf`,
+		Args: cli.UsageArgs(cobra.MinimumNArgs(1)),
+		RunE: func(_ *cobra.Command, args []string) error { return importSerf(e, args, out, besideSerf) },
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, - for stdout (default config.d/serf.yaml in the home)")
 	cmd.Flags().BoolVar(&besideSerf, "beside", false,

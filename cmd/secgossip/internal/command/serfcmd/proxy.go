@@ -33,9 +33,10 @@ func NewSerfProxyCmd(e *cli.Env) *cobra.Command {
 	var listen, keyFile string
 	allow := []string{}
 	cmd := &cobra.Command{
-		Use:     "serf-proxy",
-		Short:   "Let programs written for Serf call the agent",
-		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
+		Use:   "serf-proxy",
+		Short: "Let programs written for Serf call the agent",
+		Example: `  # Let programs that know the auth key read and fire events
+  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// For Serf programs, the variable holds the address of this proxy. The proxy must not use it to
 			// find the agent.

@@ -28,9 +28,10 @@ type reachabilityView struct {
 func NewReachabilityCmd(e *cli.Env) *cobra.Command {
 	var verbose bool
 	cmd := &cobra.Command{
-		Use:     "reachability",
-		Short:   "Check whether every host can be reached",
-		Example: "  secgossip reachability --verbose",
+		Use:   "reachability",
+		Short: "Check whether every host can be reached",
+		Example: `  # Test all hosts, and show each acknowledgement
+  secgossip reachability --verbose`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return checkReachability(cmd.Context(), e, verbose)
 		},

@@ -26,10 +26,11 @@ type rttView struct {
 // NewRTTCmd returns the command `rtt`.
 func NewRTTCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "rtt NODE [NODE]",
-		Short:   "Estimate the round-trip time between two nodes",
-		Example: "  secgossip rtt web-1 web-2",
-		Args:    cli.UsageArgs(cobra.RangeArgs(1, 2)),
+		Use:   "rtt NODE [NODE]",
+		Short: "Estimate the round-trip time between two hosts",
+		Example: `  # Estimate the round trip between web-1 and web-2
+  secgossip rtt web-1 web-2`,
+		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
 
 		ValidArgsFunction: e.CompleteMembers(2),
 

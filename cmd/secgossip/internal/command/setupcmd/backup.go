@@ -22,10 +22,11 @@ func NewBackupCmd(e *cli.Env) *cobra.Command {
 	var passphrase prompt.NewSource
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
-		Use:     "backup FILE",
-		Short:   "Back up the root key or a host to one encrypted file",
-		Example: "  secgossip backup web-1.backup",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "backup FILE",
+		Short: "Back up the root key or a host to one encrypted file",
+		Example: `  # Save this home to an encrypted file
+  secgossip backup web-1.backup`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {

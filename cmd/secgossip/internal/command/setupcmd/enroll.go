@@ -45,9 +45,10 @@ type enrollFlags struct {
 func NewEnrollCmd(e *cli.Env) *cobra.Command {
 	var flags enrollFlags
 	cmd := &cobra.Command{
-		Use:     "enroll",
-		Short:   "Set up this host or a client from an invitation",
-		Example: "  secgossip enroll",
+		Use:   "enroll",
+		Short: "Set up this host or a client from an invitation",
+		Example: `  # Enroll this machine, and paste the invitation when prompted
+  secgossip enroll`,
 		Args: cli.WithArgsHint(cli.UsageArgs(cobra.NoArgs), "sgi_",
 			"other users can see arguments, so run the command without the invitation, and then paste it"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -119,10 +120,11 @@ func NewEnrollCmd(e *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&flags.node, "node", "",
-		"use this node `NAME` with an invitation for several hosts (default: the host name)")
+		"enroll as `NAME` with a shared invitation (default: this machine's host name)")
 	cmd.Flags().StringVar(&flags.sshKey, "ssh-key", "",
 		"enroll a client whose key stays in ssh-agent; `FILE` is its public key")
-	cmd.Flags().StringVar(&flags.out, "out", "", "with `-`, print the new client for a CI secret, and change no home")
+	cmd.Flags().StringVar(&flags.out, "out", "",
+		"with `-`, print the new client as a CI secret instead of saving it in a home")
 	flags.agent.AddFlags(cmd.Flags())
 	pkiflag.AddUnlockFlags(cmd, &flags.unlock)
 	return cmd

@@ -32,8 +32,11 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init --cluster NAME --node NAME",
 		Short: "Create a cluster and its first keeper",
-		Example: "  secgossip init --cluster prod --node web-1 --via root@203.0.113.7\n" +
-			"  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
+		Example: `  # From your laptop, create a cluster with web-1 as its first keeper
+  secgossip init --cluster prod --node web-1 --via root@203.0.113.7
+
+  # Create a cluster on this host, with a random passphrase in root.pass
+  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
 			req := homedir.InitRequest{RPCAddr: pkiflag.ClientRPC(e), WorkFactor: e.WorkFactor, Life: life}
 			if req.Cluster, err = pkiflag.ParseName("--cluster", cluster); err != nil {
@@ -105,11 +108,11 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
-	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
-	flags.StringVar(&destination, "via", "", "keep the root key here, and set up the first keeper by ssh to `HOST`")
+	flags.StringVar(&node, "node", "", "use `NAME` as the name of the first host")
+	flags.StringVar(&destination, "via", "", "keep the root key here, and set up `HOST` as the first keeper over ssh")
 	agent.AddFlags(flags)
 	flags.DurationVar(&life, "life", homedir.NodeLife,
-		"make the certificates of this node and the operator valid for this long")
+		"lifetime of the host's and the operator's certificates")
 	pkiflag.AddNewPassphraseFlags(flags, &passphrase, "passphrase-file",
 		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd

@@ -33,11 +33,22 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "invite [client] NAME...",
 		Short: "Create an invitation for a host or client",
-		Example: `  secgossip invite web-2
+		Example: `  # Print an invitation for the host web-2
+  secgossip invite web-2
+
+  # Set up web-2 as a keeper over ssh
   secgossip invite web-2 --role keeper --via root@198.51.100.9
+
+  # Pipe the invitation straight to the host
   secgossip invite web-2 | ssh root@web-2 secgossip enroll
+
+  # Let alice list the hosts and fire events that begin with deploy-
   secgossip invite client alice --grant members:read --grant 'event:deploy-*'
+
+  # Create one invitation for 20 hosts, valid for a week
   secgossip invite --hosts 20 --valid 7d 'web-*'
+
+  # List the open invitations
   secgossip invite --list`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if list || order.Hosts != 0 {
@@ -115,8 +126,9 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 		fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
 	cmd.Flags().BoolVar(&list, "list", false, "list the open invitations of this keeper")
 	cmd.Flags().StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
-	cmd.Flags().DurationVar(&order.Life, "life", 0, "let a client expire after this `DURATION`, at least 5m. "+
-		"For a node, set the lifetime of each renewed certificate (default 30 days)")
+	cmd.Flags().DurationVar(&order.Life, "life", 0,
+		"let a client expire after this `DURATION`, at least 5m. For a host, set the lifetime of each renewed "+
+			"certificate (default 30 days)")
 	cmd.Flags().BoolVar(&order.isRepeat, "again", false, "add grants to an existing client, which keeps its key")
 	remote.addFlags(cmd)
 	return cmd

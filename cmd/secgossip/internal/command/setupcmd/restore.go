@@ -26,10 +26,11 @@ func NewRestoreCmd(e *cli.Env) *cobra.Command {
 	var passphraseFile string
 	var onlyRoot bool
 	cmd := &cobra.Command{
-		Use:     "restore FILE",
-		Short:   "Restore a host from its backup",
-		Example: "  secgossip restore web-1.backup",
-		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
+		Use:   "restore FILE",
+		Short: "Restore a host or laptop from its backup",
+		Example: `  # Recreate the home of web-1
+  secgossip restore web-1.backup`,
+		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) (err error) {
 			if !onlyRoot {
 				if err := home.CheckVacant(); err != nil {

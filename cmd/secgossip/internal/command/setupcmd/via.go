@@ -77,7 +77,7 @@ type viaFlags struct {
 }
 
 func (f *viaFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.destination, "via", "", "set the host up and start its agent, by ssh to `HOST`")
+	cmd.Flags().StringVar(&f.destination, "via", "", "set up `HOST` over ssh, and start its agent")
 	cmd.Flags().StringVar(&f.role, "role", "", "with --via, give the host this `ROLE`. The only role is keeper")
 	f.agent.AddSettingFlags(cmd.Flags())
 	f.root.AddFlags(cmd, "with --role, read the root key's passphrase from `FILE`, - for stdin")

@@ -26,10 +26,15 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 	choice := &hostChoice{viaCommand: problem.Here("secgossip apply FOLDER --via HOST")}
 	cmd := &cobra.Command{
 		Use:   "apply {HOSTS | FOLDER --via HOST}",
-		Short: "Copy handlers and settings to hosts, by ssh",
-		Example: "  secgossip apply site/hosts\n" +
-			"  secgossip apply site/hosts --check\n" +
-			"  secgossip apply site/all --via root@203.0.113.7,deploy@192.0.2.33",
+		Short: "Copy handlers, actions and settings to hosts over ssh",
+		Example: `  # Copy new and changed files to all hosts
+  secgossip apply site/hosts
+
+  # Check whether every host is up to date
+  secgossip apply site/hosts --check
+
+  # Copy one folder to two hosts, even if no agent is running
+  secgossip apply site/all --via root@203.0.113.7,deploy@192.0.2.33`,
 		Args: checkOneArgWithHosts,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
@@ -67,8 +72,9 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&order.IsCheck, "check", false, "change nothing, and exit with 1 if a host is not up to date")
 	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
-	f.IntVar(&choice.parallel, "parallel", 1, "visit up to `N` hosts at once, without login prompts")
-	f.BoolVar(&order.Prune, "prune", false, "remove files that an earlier apply wrote and the folders lack")
+	f.IntVar(&choice.parallel, "parallel", 1, "work on up to `N` hosts at once, without login prompts")
+	f.BoolVar(&order.Prune, "prune", false,
+		"remove files that apply copied earlier and that are no longer in your folders")
 	return cmd
 }
 

@@ -32,8 +32,8 @@ type hostChoice struct {
 
 // addHostFlags adds --via and --node. verb begins their descriptions.
 func addHostFlags(e *cli.Env, cmd *cobra.Command, c *hostChoice, verb string) {
-	cmd.Flags().StringArrayVar(&c.viaLists, "via", nil, verb+" each `HOST[,HOST...]` in turn, by ssh; repeatable")
-	cmd.Flags().StringSliceVar(&c.nodes, "node", nil, verb+" only the host `NAME` of the file HOSTS; repeatable")
+	cmd.Flags().StringArrayVar(&c.viaLists, "via", nil, verb+" each `HOST[,HOST...]` in turn, over ssh; repeatable")
+	cmd.Flags().StringSliceVar(&c.nodes, "node", nil, verb+" only the host `NAME` from the HOSTS file; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("via", cobra.NoFileCompletions) // fails only for an unknown flag
 	e.CompleteNodeFlag(cmd, "node")
 }

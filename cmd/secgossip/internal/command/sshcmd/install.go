@@ -21,9 +21,12 @@ func NewInstallCmd(e *cli.Env) *cobra.Command {
 	choice := &hostChoice{viaCommand: problem.Here("secgossip install PACKAGES --via HOST")}
 	cmd := &cobra.Command{
 		Use:   "install PACKAGES {HOSTS | --via HOST}",
-		Short: "Install or upgrade secgossip on hosts, by ssh",
-		Example: "  secgossip install bin/packages --via root@203.0.113.7,deploy@192.0.2.33\n" +
-			"  secgossip install bin/packages site/hosts",
+		Short: "Install or upgrade secgossip on hosts over ssh",
+		Example: `  # Install on two new hosts
+  secgossip install bin/packages --via root@203.0.113.7,deploy@192.0.2.33
+
+  # Upgrade all hosts in your host list
+  secgossip install bin/packages site/hosts`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && !choice.hasVia() {
 				return nil

@@ -31,7 +31,8 @@ import (
 
 // NewAuditCmd returns the command `audit` with its subcommands.
 func NewAuditCmd(e *cli.Env) *cobra.Command {
-	return cli.NewGroupCmd("audit", "Show or verify audit logs", "  secgossip audit show --since 24h",
+	return cli.NewGroupCmd("audit", "Show or verify audit logs",
+		"  # See who did what in the last day\n  secgossip audit show --since 24h",
 		newAuditShowCmd(e), newAuditVerifyCmd(e))
 }
 
@@ -40,9 +41,10 @@ func newAuditShowCmd(e *cli.Env) *cobra.Command {
 	var filter audit.Filter
 	var isForAllAgents bool
 	cmd := &cobra.Command{
-		Use:     "show",
-		Short:   "List the changes and refusals in the audit log",
-		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
+		Use:   "show",
+		Short: "List the changes and refusals in the audit log",
+		Example: `  # See what the client deployer deployed in the last day
+  secgossip audit show --since 24h --by deployer --name 'deploy*'`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			if _, err := path.Match(filter.Name, ""); err != nil {
 				return fmt.Errorf("%w: --name %q: %w", session.ErrUsage, filter.Name, err)
@@ -60,8 +62,8 @@ func newAuditShowCmd(e *cli.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.DurationVar(&since, "since", 0, "show only records from the last `DURATION`, such as 24h (default all)")
-	flags.StringVar(&filter.By, "by", "", "show only actions of this `CLIENT`, node or token ID")
-	flags.StringVar(&filter.Name, "name", "", "show only records about the event or node `NAME`; * matches any text")
+	flags.StringVar(&filter.By, "by", "", "show only what this `CLIENT`, host or token ID did")
+	flags.StringVar(&filter.Name, "name", "", "show only records about the event or host `NAME`; * matches any text")
 	flags.BoolVar(&filter.IsRefused, "refused", false, "show only refusals and problems")
 	flags.BoolVar(&isForAllAgents, "all-agents", false, "merge the logs of all agents of this client")
 	return cmd
@@ -155,9 +157,10 @@ type auditView struct {
 
 func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "verify",
-		Short:   "Check this host's audit log for changed or missing records",
-		Example: "  secgossip audit verify",
+		Use:   "verify",
+		Short: "Check this host's audit log for changed or missing records",
+		Example: `  # As root on a host, check its audit log
+  secgossip audit verify`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			view := auditView{Witnesses: []string{}}
 			hashes := make(map[uint64]audit.Hash)

@@ -46,9 +46,10 @@ type doctorView struct {
 func NewDoctorCmd(e *cli.Env) *cobra.Command {
 	var bundle string
 	cmd := &cobra.Command{
-		Use:     "doctor",
-		Short:   "Find out why a host does not start or does not join",
-		Example: "  secgossip doctor --bundle web-2.json",
+		Use:   "doctor",
+		Short: "Find out why a host does not start or does not join",
+		Example: `  # Check this host, and save a report that you can share
+  secgossip doctor --bundle web-2.json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			view, err := examine(cmd.Context(), e)
 			if err != nil {

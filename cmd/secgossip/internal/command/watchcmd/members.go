@@ -39,8 +39,11 @@ func NewMembersCmd(e *cli.Env) *cobra.Command {
 	var list hostListFlags
 	cmd := &cobra.Command{
 		Use:   "members",
-		Short: "List the members of the cluster",
-		Example: `  secgossip members --status alive --tag role=web.*
+		Short: "List the hosts in the cluster",
+		Example: `  # List the live web hosts
+  secgossip members --status alive --tag role=web.*
+
+  # Print an address and port for each web host
   secgossip members --tag role=web --line {host}:8080`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmp.Or(filter.compileFilter(), list.checkListFlags()); err != nil {
@@ -79,12 +82,13 @@ func NewMembersCmd(e *cli.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&filter.name, "name", "",
-		"list only members whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
+		"list only hosts whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
 	flags.StringVar(&filter.status, "status", "",
-		"list only members whose status matches `EXPRESSION`: "+strings.Join(cluster.Statuses, ", "))
-	flags.StringArrayVar(&filter.tags, "tag", nil, "list only members whose tag matches `NAME=EXPRESSION`; repeatable")
+		"list only hosts whose status matches `EXPRESSION`: "+strings.Join(cluster.Statuses, ", "))
+	flags.StringArrayVar(&filter.tags, "tag", nil, "list only hosts whose tag matches `NAME=EXPRESSION`; repeatable")
 	list.addFlags(flags)
-	flags.BoolVar(&detailed, "detailed", false, "also show the epoch, key, path and versions")
+	flags.BoolVar(&detailed, "detailed", false,
+		"also show the gossip key number (epoch), public key hash, path and versions")
 	return cmd
 }
 

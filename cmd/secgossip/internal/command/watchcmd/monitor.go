@@ -18,9 +18,10 @@ import (
 func NewMonitorCmd(e *cli.Env) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
-		Use:     "monitor",
-		Short:   "Follow the agent's log",
-		Example: "  secgossip monitor --log-level debug",
+		Use:   "monitor",
+		Short: "Follow the agent's log",
+		Example: `  # Follow the log in full detail
+  secgossip monitor --log-level debug`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			least, err := settings.ParseLevel(level)
 			if err != nil {

@@ -28,9 +28,10 @@ import (
 func NewStatusCmd(e *cli.Env) *cobra.Command {
 	var wait string
 	cmd := &cobra.Command{
-		Use:     "status",
-		Short:   "Show the health of the cluster",
-		Example: "  secgossip status --wait converged --timeout 1m",
+		Use:   "status",
+		Short: "Show the health of the cluster",
+		Example: `  # Wait up to a minute for all live hosts to be reachable and share one key
+  secgossip status --wait converged --timeout 1m`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reached, err := cluster.ConditionFor(wait, e.Version)
 			if err != nil {

@@ -19,10 +19,11 @@ import (
 // NewStreamCmd returns the command `stream`.
 func NewStreamCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "stream [FILTER...]",
-		Short:   "Show events as they happen",
-		Example: "  secgossip stream user:deploy member-failed,member-leave",
-		Args:    cobra.ArbitraryArgs,
+		Use:   "stream [FILTER...]",
+		Short: "Show events as they happen",
+		Example: `  # Watch for deploy events, and for hosts that fail or leave
+  secgossip stream user:deploy member-failed,member-leave`,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var filters []string
 			for _, arg := range args {

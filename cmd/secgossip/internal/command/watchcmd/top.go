@@ -23,9 +23,10 @@ import (
 // NewTopCmd returns the command `top`.
 func NewTopCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "top",
-		Short:   "Watch hosts, the key and events on one screen",
-		Example: "  secgossip top",
+		Use:   "top",
+		Short: "Watch hosts, the key and events on one screen",
+		Example: `  # Watch the cluster until you press q
+  secgossip top`,
 		RunE: withSocketSession(e, func(cmd *cobra.Command, s *session.Session) error {
 			w := cluster.NewWatcher(s)
 			if err := w.AskStatus(cmd.Context()); err != nil {

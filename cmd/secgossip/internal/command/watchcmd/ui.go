@@ -23,9 +23,10 @@ import (
 func NewUICmd(e *cli.Env) *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
-		Use:     "ui",
-		Short:   "Show the cluster in a browser on this host",
-		Example: "  secgossip ui",
+		Use:   "ui",
+		Short: "Show the cluster in a browser on this host",
+		Example: `  # Start the console and print its URL
+  secgossip ui`,
 		RunE: withSocketSession(e, func(cmd *cobra.Command, s *session.Session) error {
 			listener, err := ui.Listen(listen)
 			switch {
