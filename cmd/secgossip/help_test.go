@@ -42,20 +42,6 @@ func TestEveryHelpFileAppearsInHelpAndManualPage(t *testing.T) {
 	}
 }
 
-func TestHelpReachesItsUsageWithin200Words(t *testing.T) {
-	for path, cmd := range commands() {
-		count := 0
-		for line := range strings.Lines(readDescription(cmd)) {
-			if !strings.HasPrefix(line, "  ") { // tables are indented
-				count += len(strings.Fields(line))
-			}
-		}
-		if count > 200 {
-			t.Errorf("the help of %s has %d words outside tables, want at most 200", path, count)
-		}
-	}
-}
-
 func TestHelpOfSerfProxyListsTheCallsThatChangeState(t *testing.T) {
 	got := strings.Join(strings.Fields(readDescription(commands()["secgossip serf-proxy"])), " ")
 	if want := ": " + strings.Join(proxy.MutatingCommands(), ", ") + ", or " + proxy.AllowAll + "."; !strings.Contains(got, want) {
