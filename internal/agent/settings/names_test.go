@@ -159,6 +159,7 @@ func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 // Other hosts receive the stripped error. It ends at punctuation, so a new wording could reveal a value.
 func TestNoSettingKeepsItsValueInAStrippedError(t *testing.T) {
 	at := homedir.Home(folder(t))
+	values := []string{"hunter2", "hunter2 !/=,", "[hunter2, hunter2]", "{a: hunter2}", "*hunter2"}
 	for format, keys := range map[string][]key{
 		"%s: %s\n": new(Settings).keys(),
 		"handlers:\n- run: /bin/true\n  %s: %s\n": handlerKeys(new(handler.Spec), new([]string)),
@@ -166,7 +167,7 @@ func TestNoSettingKeepsItsValueInAStrippedError(t *testing.T) {
 	} {
 		errorCount := 0
 		for _, k := range keys {
-			for _, value := range []string{"hunter2", "hunter2 !/=,", "[hunter2, hunter2]", "{a: hunter2}", "*hunter2"} {
+			for _, value := range values {
 				text := fmt.Sprintf(format, k.name, value)
 				requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
 				err := NewFiles(at, nil).Watch(nil).Inspect().Mistakes
