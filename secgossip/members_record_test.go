@@ -245,7 +245,7 @@ func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
 			c.net.Unblock(other.addr.Addr(), b.addr.Addr())
 			c.net.Unblock(b.addr.Addr(), other.addr.Addr())
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(time.Minute) // the limit after a block of more than a minute
 		for _, m := range a.node.Members() {
 			if m.Path == PathStream {
 				t.Errorf("%s is still reached by stream", m.Name)
