@@ -11,7 +11,6 @@ import (
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
@@ -80,7 +79,7 @@ func (c Config) prepareAction(a action.Action) (action.Action, error) {
 	if err := checkProgramsOfUser(line); err != nil {
 		return a, err
 	}
-	return passSiteScript(a, account, private.Get(c).Home)
+	return passSiteScript(a, account, c.AgentHome)
 }
 
 // actionLine is the command of an action.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
@@ -16,11 +15,11 @@ import (
 // Threat L14: the event decides only when the action starts. No field of the event reaches the command.
 
 // isAction reports whether s starts an action in place of a program.
-func (s Spec) isAction() bool { return private.Get(s).Direct != "" }
+func (s Spec) isAction() bool { return s.AgentActions.Direct != "" }
 
 // findAction returns the definition of an entry of Settings.Actions.
 func (s Spec) findAction(name string) action.Action {
-	if found, hasUser := private.Get(s).WithUser[name]; hasUser {
+	if found, hasUser := s.AgentActions.WithUser[name]; hasUser {
 		return found
 	}
 	return action.Action{Name: name, Line: s.Settings.Actions[name]}
@@ -50,12 +49,12 @@ func (w *worker) awaitIdleAction(e Event) {
 	}
 	ctx, cancel := e.withDeadline(w.retireCtx)
 	defer cancel()
-	_ = w.actions[private.Get(w.spec).Direct].AwaitIdle(ctx) // the later steps report each cause
+	_ = w.actions[w.spec.AgentActions.Direct].AwaitIdle(ctx) // the later steps report each cause
 }
 
 // runDirectAction runs the worker's own action. begin records the start.
 func (w *worker) runDirectAction(r *Runner, active *activeRun, begin func() error) Result {
-	shared := w.actions[private.Get(w.spec).Direct]
+	shared := w.actions[w.spec.AgentActions.Direct]
 	if _, err := w.config.prepareAction(shared.Action); err != nil {
 		return Result{ExitCode: -1, Err: fmt.Errorf("not run: %w", err)}
 	}

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
@@ -28,7 +27,7 @@ func newActionSpec(t *testing.T, kind Kind, line string) Spec {
 	}
 	spec := Spec{Name: "actions/job", Filters: []Filter{{kind, "job"}}, Program: "action job", Shell: true}
 	spec.Settings.Actions = map[string]string{"job": line}
-	*private.Edit(&spec) = specActions{Direct: "job", WithUser: map[string]action.Action{"job": a}}
+	spec.AgentActions = action.Definitions{Direct: "job", WithUser: map[string]action.Action{"job": a}}
 	return spec
 }
 
@@ -157,7 +156,7 @@ func TestRootOpensOnlyATrustedScriptForAnAction(t *testing.T) {
 	symlink(t, home+"/handlers/job", link)
 	symlink(t, link, home+"/handlers/linked")
 	var config Config
-	private.Edit(&config).Home = home
+	config.AgentHome = home
 	for line, want := range map[string]string{
 		"DIR/job --full":              "daemon got --full",
 		"# runs DIR/job\n'DIR/job' x": "daemon got x",

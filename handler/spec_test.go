@@ -31,7 +31,7 @@ func TestSpecsAreReadAsSerfReadsThem(t *testing.T) {
 		got, err := ParseSpec(text)
 		if err != nil {
 			t.Errorf("ParseSpec(%q): %v", text, err)
-		} else if diff := cmp.Diff(want, got, withPrivateParts); diff != "" {
+		} else if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("ParseSpec(%q) (-want +got):\n%s", text, diff)
 		}
 	}
@@ -124,7 +124,7 @@ func FuzzParsedSpecPrintsAndParsesAsItself(f *testing.F) {
 		if err != nil {
 			t.Fatalf("ParseSpec(%q), which %q printed: %v", spec.String(), text, err)
 		}
-		if diff := cmp.Diff(spec, again, withPrivateParts); diff != "" {
+		if diff := cmp.Diff(spec, again); diff != "" {
 			t.Fatalf("%q printed as %q (-first +second):\n%s", text, spec.String(), diff)
 		}
 	})
@@ -138,6 +138,3 @@ func mustSpec(t testing.TB, text string) Spec {
 	}
 	return spec
 }
-
-// withPrivateParts makes cmp.Diff compare all fields of a Spec.
-var withPrivateParts = cmp.AllowUnexported(Spec{}, specPart{})

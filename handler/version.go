@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/secgossip/secgossip/internal/private"
 )
 
 // readVersion returns a fingerprint of the handler's settings and program file. It identifies failures from
@@ -17,12 +15,12 @@ import (
 func (s Spec) readVersion() string {
 	hash := sha256.New()
 	_ = json.NewEncoder(hash).Encode(s)                       // a Spec holds only texts and numbers
-	if actions := private.Get(s).WithUser; len(actions) > 0 { // other fingerprints must survive an upgrade
+	if actions := s.AgentActions.WithUser; len(actions) > 0 { // other fingerprints must survive an upgrade
 		_ = json.NewEncoder(hash).Encode(actions)
 	}
 	path := s.Program
 	if s.isAction() {
-		path = findFirstWord(s.Settings.Actions[private.Get(s).Direct]).text
+		path = findFirstWord(s.Settings.Actions[s.AgentActions.Direct]).text
 	} else if s.Shell {
 		path, _, _ = strings.Cut(path, " ")
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -23,8 +22,10 @@ func Check(home homedir.Home, chosen settings.Settings, programs []settings.Fold
 	r := &Runner{
 		home: home, stateDir: home.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler),
 	}
-	config := handler.Config{Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen)}
-	private.Edit(&config).Home = string(home)
+	config := handler.Config{
+		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults,
+		Private: r.privatePaths(chosen), AgentHome: string(home),
+	}
 	handlers, err := handler.New(config)
 	problems = append(problems, addMissingProgramHint(err))
 	_, askedErr := r.newProviders(chosen.Providers(), chosen, false)

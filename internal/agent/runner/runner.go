@@ -16,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/systemd"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -125,8 +124,8 @@ func New(home homedir.Home, settings settings.Settings, user Account, log io.Wri
 		OnDelay:       r.sendQueryDelay,
 		OnResult:      r.progress.noteRunEnded,
 		Logger:        r.logger,
+		AgentHome:     string(home),
 	}
-	private.Edit(&config).Home = string(home)
 	r.handlers, err = handler.New(config)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, addMissingProgramHint(err))

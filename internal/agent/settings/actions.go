@@ -9,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
-	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
@@ -143,7 +142,7 @@ func (a actionEntry) newSpec() handler.Spec {
 		Name: actionPrefix + a.Name, Filters: a.filters, Program: "action " + a.Name, Shell: true,
 		Settings: handler.Settings{User: a.User, Timeout: a.Timeout, Signers: a.signers, ShowOutput: a.showsOutput},
 	}
-	private.Edit(&spec).Direct = a.Name
+	spec.AgentActions.Direct = a.Name
 	a.addToSpec(&spec)
 	return spec
 }
@@ -168,15 +167,14 @@ func (a actionEntry) addToSpec(spec *handler.Spec) {
 	if !a.HasUser() {
 		return
 	}
-	part := private.Edit(spec)
-	if part.WithUser == nil {
-		part.WithUser = make(map[string]action.Action)
+	if spec.AgentActions.WithUser == nil {
+		spec.AgentActions.WithUser = make(map[string]action.Action)
 	}
-	part.WithUser[a.Name] = a.Action
+	spec.AgentActions.WithUser[a.Name] = a.Action
 }
 
 // IsAction reports whether an entry of Settings.Handlers is an action with `on`.
-func IsAction(spec handler.Spec) bool { return private.Get(spec).Direct != "" }
+func IsAction(spec handler.Spec) bool { return spec.AgentActions.Direct != "" }
 
 // ListActionsWithUser returns the actions that are mappings, sorted by name.
 func (s Settings) ListActionsWithUser() (actions []action.Action) {

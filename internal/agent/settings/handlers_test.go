@@ -61,7 +61,7 @@ actions:
 		},
 		{Filters: []handler.Filter{filter("user")}, Program: "/bin/echo", Settings: handler.Settings{Writable: []string{"/srv"}, Actions: map[string]string{"stop": "exit"}}},
 	}
-	if diff := cmp.Diff(want, settings.Handlers, withAllFields); diff != "" {
+	if diff := cmp.Diff(want, settings.Handlers); diff != "" {
 		t.Errorf("handlers (-want +got):\n%s", diff)
 	}
 	if got := settings.MaxConcurrentRuns(); got != 4 {

@@ -39,6 +39,14 @@ type Action struct {
 // HasUser reports whether the settings define the action as a mapping, which requires a user.
 func (a Action) HasUser() bool { return a.User != "" }
 
+// Definitions holds the actions of one handler that the settings define as a mapping.
+type Definitions struct {
+	// WithUser holds the handler's actions that have a user, by name.
+	WithUser map[string]Action
+	// Direct is the name of the action that runs in place of a program. It is empty for a handler.
+	Direct string
+}
+
 // ScriptPath is the path at which a command finds Action.Script.
 const ScriptPath = "/proc/self/fd/3"
 

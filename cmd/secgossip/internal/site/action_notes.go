@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/accounts"
-	"github.com/secgossip/secgossip/internal/private"
 )
 
 // An action trusts each file that it uses, and a handler reads data from the network. The notes in this file show the
@@ -42,7 +41,7 @@ func (c comparison) listActionNotes() []string {
 func (c comparison) describeSharedRights(starter, other handler.Spec) (notes []string) {
 	defaults := c.next.settings.HandlerDefaults
 	for name, line := range starter.Settings.Actions {
-		user := private.Get(starter).WithUser[name].User
+		user := starter.AgentActions.WithUser[name].User
 		if user != "" && isSameUser(user, cmp.Or(other.Settings.User, defaults.User, findDefaultUser())) {
 			notes = append(notes, fmt.Sprintf("the action %q shares the user %q with the handler %q; "+
 				"check that the action uses no file that this handler can write", name, user, c.titleOf(other)))
@@ -85,7 +84,7 @@ func (c comparison) describeMisleadingUser(spec handler.Spec) (notes []string) {
 		return nil
 	}
 	for name := range spec.Settings.Actions {
-		user := private.Get(spec).WithUser[name].User
+		user := spec.AgentActions.WithUser[name].User
 		if !isSameUser(spec.Settings.User, cmp.Or(user, strconv.Itoa(os.Geteuid()))) {
 			notes = append(notes, fmt.Sprintf("the user %q of the handler %q does not apply to its action %q, "+
 				"which runs as %s; set `user` in the action", spec.Settings.User, c.titleOf(spec), name,

@@ -10,7 +10,6 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/private"
 )
 
 // checkSigners reports the handlers and actions that lose the setting signers. It refuses a prune that would leave a
@@ -86,7 +85,7 @@ func usesProgram(spec handler.Spec, name string) bool {
 // commandOf returns the program of a handler, or the command of an action with `on`.
 func commandOf(spec handler.Spec) string {
 	if settings.IsAction(spec) {
-		return spec.Settings.Actions[private.Get(spec).Direct]
+		return spec.Settings.Actions[spec.AgentActions.Direct]
 	}
 	return spec.Program
 }
