@@ -63,7 +63,7 @@ type runGuard struct {
 // guardScript reads the id of a process group, and kills that group unless a second line follows.
 const guardScript = `read -r group && [ "$group" ] && ! read -r finished && kill -KILL "-$group"`
 
-// startGuard waits for the lock, and passes it to a new guard. The caller must call release.
+// startGuard waits for the lock, and passes it to a new guard. The caller must call releaseLock.
 func (a Action) startGuard(ctx context.Context) (*runGuard, error) {
 	lock, err := a.awaitLock(ctx)
 	if err != nil {
@@ -83,8 +83,8 @@ func (a Action) startGuard(ctx context.Context) (*runGuard, error) {
 
 func (g *runGuard) watchGroup(leader int) { fmt.Fprintln(g.input, leader) }
 
-// release stops the guard, and leaves the remaining processes of the command alone.
-func (g *runGuard) release() {
+// releaseLock stops the guard, and leaves the remaining processes of the command alone.
+func (g *runGuard) releaseLock() {
 	fmt.Fprintln(g.input)
 	_ = g.cmd.Wait() // the exit code has no meaning
 }

@@ -24,7 +24,7 @@ func (a Action) runAsUser(ctx context.Context) Report {
 	if err != nil {
 		return NotRun("not run: " + err.Error())
 	}
-	defer guard.release()
+	defer guard.releaseLock()
 
 	cmd := newShellCommand(ctx, chooseShell(), a.chooseShellOptions(), prelude+a.Line)
 	cmd.Env = append(cmd.Env, "HOME="+account.Home, "USER="+account.Name, "LOGNAME="+account.Name)
