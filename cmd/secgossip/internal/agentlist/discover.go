@@ -61,11 +61,11 @@ func AddKeepersToNewClient(ctx context.Context, e *cli.Env, home homedir.Home, i
 		err = AddKeepers(ctx, own, list, keepers)
 	}
 	if err != nil {
-		own.Warn("this client knows only one agent: {}. Later, run {} as this client",
+		own.Warn("cannot add fallback agents for this client: {}. To try again later, run {} as this client",
 			term.SafeText(rpc.ErrorText(err)),
 			problem.Here("secgossip agents add"))
 	} else if len(list.Agents) > 1 {
-		own.Warn("if its first agent fails, this client calls " + term.SafeText(Join(list.Agents[1:], ", ")))
+		own.Warn("if its first agent fails, this client falls back to " + term.SafeText(Join(list.Agents[1:], ", ")))
 	}
 }
 
@@ -97,7 +97,7 @@ func FetchKeepers(ctx context.Context, e *cli.Env, home homedir.Home, agents []h
 		return nil, first.ExplainCallError(err)
 	}
 	if len(trust.GetKeepers()) == 0 {
-		e.Warn("the agent names no keeper, perhaps because it is older. Use {}",
+		e.Warn("the agent did not list any keepers, and may be running an older version. To add one yourself, run {}",
 			problem.Here("secgossip agents add NODE@HOST:PORT"))
 	}
 	return trust.GetKeepers(), nil
@@ -117,7 +117,7 @@ func AddKeepers(ctx context.Context, e *cli.Env, list *List, keepers KeeperHosts
 		if keeper := candidates[i]; err == nil {
 			added = append(added, keeper)
 		} else {
-			e.Warn("the keeper {} cannot take over for this client: {}. Open its RPC port, and run {} as this client",
+			e.Warn("cannot use keeper {} as a fallback: {}. Open its RPC port, then run {} as this client",
 				term.SafeText(keeper.String()), session.DescribeAgentError(err),
 				problem.Here("secgossip agents add {1}", term.SafeText(keeper.String())))
 		}
@@ -222,13 +222,13 @@ func CheckAddress(addr string) error {
 		return err
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return errors.New("the port must be a number of at most 65535")
+		return errors.New("the port must be a number no higher than 65535")
 	}
 	switch {
 	case host == "":
 		return errors.New("the host is missing")
 	case strings.Trim(host, "0123456789.") == "" && net.ParseIP(host) == nil:
-		return errors.New("the host is not an IP address")
+		return errors.New("the host is not a valid IP address")
 	}
 	return nil
 }

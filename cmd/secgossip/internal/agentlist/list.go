@@ -53,13 +53,14 @@ func Add(e *cli.Env, list *List, added []homedir.Agent) error {
 		}
 	}
 	if len(list.Agents) > homedir.MaxClientAgents {
-		return problem.New(fmt.Errorf("%w: a client has at most %d agents", session.ErrUsage, homedir.MaxClientAgents),
-			"nothing was changed; {} removes an agent", problem.Here("secgossip agents remove NODE"))
+		return problem.New(fmt.Errorf("%w: a client can have at most %d agents",
+			session.ErrUsage, homedir.MaxClientAgents),
+			"nothing was changed; first remove an agent with {}", problem.Here("secgossip agents remove NODE"))
 	}
 	if err := homedir.StoreFurtherAgents(list.Operator, list.Agents[1:]); err != nil {
 		return err
 	}
-	e.RecordChange("the agents of this client were changed")
+	e.RecordChange("this client's agent list was updated")
 	return nil
 }
 

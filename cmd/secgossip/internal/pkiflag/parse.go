@@ -37,7 +37,7 @@ func ParseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 	for _, client := range clients {
 		if err := rpcauth.CheckTokenSize(client, grants); err != nil {
 			return nil, problem.New(fmt.Errorf("%w: --grant: %w", session.ErrUsage, err),
-				"replace several names by a glob, as in --grant 'event:deploy-*'")
+				"combine several grants with a wildcard, as in --grant 'event:deploy-*'")
 		}
 	}
 	return grants, nil
@@ -47,7 +47,7 @@ func ParseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 // certificate ends with its issuer at the latest.
 func CheckLifetime(life time.Duration) error {
 	if life < pki.MinLife {
-		return fmt.Errorf("%w: --life %s: the shortest is %s", session.ErrUsage, life, pki.MinLife)
+		return fmt.Errorf("%w: --life %s: must be at least %s", session.ErrUsage, life, pki.MinLife)
 	}
 	return nil
 }

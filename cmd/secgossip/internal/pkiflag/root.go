@@ -19,7 +19,7 @@ import (
 
 // RootPassphrase returns a function that reads the passphrase of the root key on demand.
 func RootPassphrase(ctx context.Context, e *cli.Env, file string) homedir.Passphrase {
-	return func() ([]byte, error) { return e.Prompter.ReadPassphrase(ctx, file, "Passphrase of the root key: ") }
+	return func() ([]byte, error) { return e.Prompter.ReadPassphrase(ctx, file, "Root key passphrase: ") }
 }
 
 // Fingerprint returns the SHA-256 hash of key in hexadecimal.
@@ -49,8 +49,8 @@ func WithRoot(
 ) error {
 	ask := func() ([]byte, error) {
 		if root.IsPiped && root.PassphraseFile == "" {
-			e.Warn("ssh in this pipe may prompt too, and would then show or take your passphrase. " +
-				"If it does, press Ctrl-C, and use --passphrase-file")
+			e.Warn("if ssh prompts in this pipeline too, it may echo or capture your passphrase. " +
+				"If you see an ssh prompt, press Ctrl-C and use --passphrase-file")
 		}
 		return RootPassphrase(ctx, e, root.PassphraseFile)()
 	}
@@ -83,4 +83,4 @@ func WithRoot(
 }
 
 // NewKeyUsage is the help of --new-key.
-const NewKeyUsage = "with --via, give this home's client a new key, as after the theft of a laptop"
+const NewKeyUsage = "with --via, give this home's client a new key, for example if a laptop was stolen"

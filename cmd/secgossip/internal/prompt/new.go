@@ -40,12 +40,12 @@ func (n *NewSource) CheckFlags(home homedir.Home) error {
 	case n.File != "":
 		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", session.ErrUsage, n.FileFlag)
 	case n.FileToCreate == "-":
-		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", session.ErrUsage)
+		return fmt.Errorf("%w: --create-passphrase-file requires a file name", session.ErrUsage)
 	case isInFolder(n.FileToCreate, string(home)):
 		return problem.New(
-			fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", session.ErrUsage,
-				n.FileToCreate),
-			"name a file outside {}", string(home))
+			fmt.Errorf("%w: --create-passphrase-file: %q must not be in the home, where the keys are stored",
+				session.ErrUsage, n.FileToCreate),
+			"choose a path outside {}", string(home))
 	}
 	return nil
 }
@@ -81,11 +81,11 @@ func (p *Prompter) CreatePassphraseFile(path string) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		p.Warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
+		p.Warn(fmt.Sprintf("%s already exists; using the passphrase in it", path))
 	case err != nil:
 		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
 		return problem.New(fmt.Errorf("%w: cannot create the passphrase file %q: %w", session.ErrUsage, path, cause),
-			"name a file in a folder that exists, is writable and has free space")
+			"check that the folder exists, is writable and has free space")
 	}
 	return nil
 }

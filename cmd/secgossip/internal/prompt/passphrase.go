@@ -99,14 +99,14 @@ func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string)
 	if err != nil || file != "" {
 		return first, err
 	}
-	second, err := p.ReadPassword(ctx, "Repeat the passphrase: ")
+	second, err := p.ReadPassword(ctx, "Confirm the passphrase: ")
 	if err != nil {
 		return nil, err
 	}
 	defer clear(second)
 	if !bytes.Equal(first, second) {
 		clear(first)
-		return nil, fmt.Errorf("%w: the two passphrases differ; nothing was made", session.ErrUsage)
+		return nil, fmt.Errorf("%w: the passphrases do not match; nothing was created", session.ErrUsage)
 	}
 	return first, nil
 }
@@ -115,7 +115,7 @@ func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string)
 func (p *Prompter) ReadPassword(ctx context.Context, question string) ([]byte, error) {
 	fd, ok := term.TerminalOf(p.Stdin)
 	if !ok {
-		return nil, problem.New(fmt.Errorf("%w: no terminal to ask for the passphrase", session.ErrUsage),
+		return nil, problem.New(fmt.Errorf("%w: cannot prompt for the passphrase without a terminal", session.ErrUsage),
 			"use --passphrase-file FILE, or --passphrase-file - to read from stdin")
 	}
 	before, err := xterm.GetState(fd)

@@ -57,7 +57,7 @@ func replaceByRename(path string, old fs.FileInfo, content []byte, warn func(str
 		return err
 	}
 	if lost != nil {
-		warn(fmt.Sprintf("cannot keep the owner, group and attributes of %s: %v", path, lost))
+		warn(fmt.Sprintf("cannot preserve the owner, group and attributes of %s: %v", path, lost))
 	}
 	return disk.SyncFolder(filepath.Dir(path))
 }
@@ -66,7 +66,7 @@ func replaceByRename(path string, old fs.FileInfo, content []byte, warn func(str
 // If the disk is full, overwriteFile restores the previous content, whose space is still allocated.
 func overwriteFile(file *os.File, old fs.FileInfo, content []byte) error {
 	if opened, err := file.Stat(); err != nil || !os.SameFile(opened, old) {
-		return errors.Join(fmt.Errorf("another program has replaced %s", file.Name()), err)
+		return errors.Join(fmt.Errorf("another program replaced %s", file.Name()), err)
 	}
 	before, err := io.ReadAll(file)
 	if err != nil {

@@ -59,7 +59,8 @@ func withAgentList(
 ) func(*cobra.Command, []string) error {
 	return e.WithHome(func(cmd *cobra.Command, args []string, home homedir.Home) error {
 		if e.RPCAddr != "" {
-			return fmt.Errorf("%w: --rpc-addr: this command uses the agents that the home lists", session.ErrUsage)
+			return fmt.Errorf("%w: --rpc-addr cannot be used with this command, "+
+				"which works on the client's saved agent list", session.ErrUsage)
 		}
 		list, err := agentlist.Read(e, home)
 		if err != nil {
@@ -108,7 +109,8 @@ func addAgents(ctx context.Context, e *cli.Env, list *agentlist.List, args []str
 	for _, arg := range args {
 		agent, err := homedir.ParseAgent(arg)
 		if err != nil || agent.Node == "" {
-			return fmt.Errorf("%w: %.64q: want NODE@HOST:PORT, such as web-2@198.51.100.9:7373", session.ErrUsage, arg)
+			return fmt.Errorf("%w: %.64q: expected NODE@HOST:PORT, such as web-2@198.51.100.9:7373",
+				session.ErrUsage, arg)
 		}
 		if err := agentlist.CheckAddress(agent.Addr); err != nil {
 			return fmt.Errorf("%w: %.64q: %w", session.ErrUsage, arg, err)
@@ -128,7 +130,7 @@ func removeAgent(_ context.Context, e *cli.Env, list *agentlist.List, args []str
 	switch {
 	case len(kept) == len(list.Agents):
 		listed := agentlist.Join(list.Agents, ", ")
-		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", session.ErrUsage, args[0],
+		return fmt.Errorf("%w: %.64q is not in this client's agent list (%s)", session.ErrUsage, args[0],
 			term.SafeText(listed))
 	case len(kept) == 0:
 		return problem.New(fmt.Errorf("%w: a client needs at least one agent", session.ErrUsage),
@@ -137,14 +139,14 @@ func removeAgent(_ context.Context, e *cli.Env, list *agentlist.List, args []str
 	case !isNamed(list.Agents[0]):
 		err = homedir.StoreFurtherAgents(list.Operator, kept[1:])
 	case !list.Home.HasClientAlone():
-		return fmt.Errorf("%w: the first agent of this home must stay, because it serves the commands for this host",
+		return fmt.Errorf("%w: cannot remove the first agent, because commands for this host depend on it",
 			session.ErrUsage)
 	default:
 		err = homedir.StoreAllAgents(list.Operator, kept[0], kept[1:])
 	}
 	if err == nil {
 		list.Agents = kept
-		e.RecordChange("the agents of this client were changed")
+		e.RecordChange("this client's agent list was updated")
 	}
 	return err
 }

@@ -69,7 +69,8 @@ func warnOfRenewedFile(e *cli.Env, path string, content []byte) {
 	if err != nil || bytes.Equal(content, files.Certificate) || bytes.Equal(content, files.Credential) {
 		return
 	}
-	e.Warn("this was renewed: the agent uses " + term.SafeText(filepath.Join(string(dir), "node", name)))
+	e.Warn("this file is out of date: the agent uses the renewed copy at " +
+		term.SafeText(filepath.Join(string(dir), "node", name)))
 }
 
 // maxInspectSize limits the input of `pki inspect` in bytes. Every valid file is smaller.
@@ -85,7 +86,7 @@ func readInspectInput(e *cli.Env, name string) ([]byte, error) {
 		}
 		if !info.Mode().IsRegular() {
 			return nil, problem.New(fmt.Errorf("%w: %q is not a file", session.ErrUsage, name),
-				"name a file in it, such as node/node.crt or client/token")
+				"specify a file inside it, such as node/node.crt or client/token")
 		}
 		file, err := os.Open(name)
 		if err != nil {
@@ -96,16 +97,16 @@ func readInspectInput(e *cli.Env, name string) ([]byte, error) {
 	}
 	content, err := io.ReadAll(io.LimitReader(from, maxInspectSize+1))
 	if err == nil && len(content) > maxInspectSize {
-		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token",
+		err = fmt.Errorf("%w: %q is too large for a certificate or token (over %d bytes)",
 			session.ErrUsage, name, maxInspectSize)
 	}
 	return content, err
 }
 
 var (
-	errSecretFile = fmt.Errorf("%w: it is a private key or an encrypted file, which inspect does not show",
+	errSecretFile = fmt.Errorf("%w: cannot inspect a private key or an encrypted file",
 		session.ErrUsage)
-	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", session.ErrUsage)
+	errUnknownFormat = fmt.Errorf("%w: not a certificate, credential or token", session.ErrUsage)
 )
 
 // inspect parses a credential, a token or certificates, and returns their identities. It does not verify them.
@@ -143,7 +144,7 @@ func inspect(content []byte, now time.Time) ([]IdentityView, error) {
 	for _, cert := range certs {
 		d, err := pki.Describe(cert)
 		if errors.Is(err, pki.ErrProfile) {
-			return nil, fmt.Errorf("not of a cluster of secgossip: %w", err)
+			return nil, fmt.Errorf("not a secgossip certificate: %w", err)
 		}
 		if err != nil {
 			return nil, err

@@ -81,24 +81,26 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 			holder := home.Holder(order.StateDir, order.Name, time.Now())
 			if out == StdoutPath {
 				if holder != "" {
-					e.Warn(fmt.Sprintf("node %s exists: %s. If another host gets the new identity, the existing host "+
-						"is locked out", order.Name, term.SafeText(holder)))
+					e.Warn(fmt.Sprintf("the name %s is already in use by %s. "+
+						"Using the new identity on another host will lock out the existing one",
+						order.Name, term.SafeText(holder)))
 				}
 				return pipeNode(ctx, e, home, args[0], first, issue)
 			}
 			if err := issue(homedir.Home(out)); err != nil {
 				return err
 			}
-			e.RecordChange("the home of node %s was made in %s", order.Name, out)
+			e.RecordChange("the identity for host %s was created in %s", order.Name, out)
 			if holder != "" {
-				fmt.Fprintf(e.Stderr, "secgossip: warning: node %s exists: %s.\n"+
-					"  If you use the new identity on another host, the existing host is locked out. "+
-					"To renew its certificate, replace node/ in its home with %s/node.\n",
+				fmt.Fprintf(e.Stderr, "secgossip: warning: the name %s is already in use by %s.\n"+
+					"  Using the new identity on another host will lock out the existing one. "+
+					"To renew the existing host's certificate, replace node/ in its home with %s/node.\n",
 					order.Name, term.SafeText(holder), term.SafeText(out))
 			}
 			return e.PrintResult(map[string]string{"node": args[0], "out": out}, func(w io.Writer) {
-				fmt.Fprintf(w, "The home of node %s is in %s. Copy it to its host as /etc/secgossip, delete it here, "+
-					"and start it there:\n", args[0], out)
+				fmt.Fprintf(w, "Created the identity for host %q in %s. "+
+					"Copy that folder to /etc/secgossip on the host, and delete the local copy. "+
+					"Then start the agent there:\n", args[0], out)
 				fmt.Fprintf(w, "  secgossip agent%s\n", joinFlag(seeds))
 			})
 		}),
@@ -110,18 +112,18 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 		"give the host this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it "+
 			"requires the root key (default none)")
 	flags.StringArrayVar(&advertise, "advertise", nil,
-		"let the host advertise the public `ADDRESS[:PORT]`; repeatable")
+		"advertise `ADDRESS[:PORT]` as the host's public address; repeatable")
 	flags.StringArrayVar(&grants, "grant", nil,
 		"also issue a client with this `GRANT`, for commands on that host; repeatable")
-	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
+	flags.DurationVar(&life, "life", homedir.NodeLife, "how long the identity is valid")
 	root.AddFlags(cmd, optionalPassphraseUsage)
 	return cmd
 }
 
 // WarnOfFormerIssuer warns that new keys for a keeper do not end its former issuing key.
 func WarnOfFormerIssuer(e *cli.Env, keeper pki.Name) {
-	e.Warn("the former issuing key of {} stays valid, unless the keeper was evicted. If a copy may exist, run {} "+
-		"before you issue the new keys, or {} afterwards",
+	e.Warn("the previous issuing key for {} stays valid unless that keeper was evicted. If someone may have a copy, "+
+		"run {} before you issue the new keys, or {} afterwards",
 		keeper, problem.OnKeeper("secgossip evict {1}", keeper), problem.OnRoot("secgossip pki rotate"))
 }
 
@@ -193,16 +195,17 @@ func newIssueClientCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if !former.IsZero() {
-				e.Warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only "+
-					"by their tokens: evict the older client, or use another name", order.Name,
+				e.Warn(fmt.Sprintf("another client named %s was already created on %s. "+
+					"Logs and handlers can only tell the two apart by their tokens. Evict the older client, "+
+					"or use another name", order.Name,
 					term.FormatDate(former)))
 			}
 			if out == StdoutPath {
 				return nil
 			}
-			e.RecordChange("the home of client %s was made in %s", order.Name, out)
+			e.RecordChange("client %s was created in %s", order.Name, out)
 			return e.PrintResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
-				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n",
+				fmt.Fprintf(w, "Created client %q in %s. Use it with:\n  secgossip --home %s event NAME\n",
 					args[0], out, shell.Quote(string(out)))
 			})
 		}),
@@ -212,7 +215,7 @@ func newIssueClientCmd(e *cli.Env) *cobra.Command {
 	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
 	flags.DurationVar(&life, "life", pki.ClientLife,
-		"let the client expire after this `DURATION`; without this flag, it is renewed")
+		"expire the client after this `DURATION`; without this flag, it renews automatically")
 	root.AddFlags(cmd, optionalPassphraseUsage)
 	return cmd
 }

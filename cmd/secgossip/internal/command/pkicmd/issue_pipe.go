@@ -28,10 +28,12 @@ func checkOutFlag(e *cli.Env, out string) error {
 	case out != StdoutPath:
 		return requireOutFlag(out)
 	case e.JSON:
-		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", session.ErrUsage)
+		return fmt.Errorf("%w: --json cannot be used with --out -, which writes the identity to stdout",
+			session.ErrUsage)
 	case isTerminal:
-		return problem.New(fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", session.ErrUsage),
-			"nothing was issued; add a pipe, such as: | ssh root@HOST secgossip enroll --start")
+		return problem.New(fmt.Errorf("%w: refusing to print private keys with --out -, because stdout is a terminal",
+			session.ErrUsage),
+			"nothing was issued; pipe the output to enroll, for example: | ssh root@HOST secgossip enroll --start")
 	}
 	return nil
 }
@@ -41,7 +43,7 @@ func writePacked(e *cli.Env, p *homedir.Packed) error {
 	if file, ok := term.FileOf(e.Stdout); ok {
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
 			if err := file.Chmod(0o600); err != nil {
-				e.Warn(fmt.Sprintf("other users may read the private keys in the output file: %v", err))
+				e.Warn(fmt.Sprintf("other users may be able to read the private keys in the output file: %v", err))
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func newPKIListCmd(e *cli.Env) *cobra.Command {
 				view := identitiesView{Identities: views}
 				if reason := view.addEnrollments(ctx, s); reason != "" {
 					view.IsPartial = true
-					defer e.Warn("this list is partial: {}", reason)
+					defer e.Warn("this list is incomplete: {}", reason)
 				}
 				return e.PrintResult(view, func(w io.Writer) { term.WriteTable(w, identityRows(view.Identities)) })
 			})
@@ -88,13 +88,13 @@ func newPKIListCmd(e *cli.Env) *cobra.Command {
 
 // addEnrollments adds the identities that any keeper has issued. It returns why the list stays partial, or "".
 func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Session) (reason string) {
-	const omitted = "it lacks the clients of other hosts, and hosts that never started"
+	const omitted = "it omits clients issued on other hosts, and hosts that never started"
 	if !s.IsGranted(rpcauth.Admin) {
-		return omitted + ". The whole list needs the grant admin"
+		return omitted + ". To see the full list, you need the admin grant"
 	}
 	answer, err := s.ListEnrollments(ctx, new(secgossipv1.ListEnrollmentsRequest))
 	if err != nil {
-		return omitted + ". The whole list needs an upgraded keeper: " + session.DescribeNewCallError(err)
+		return omitted + ". The full list requires an upgraded keeper: " + session.DescribeNewCallError(err)
 	}
 	rowsByKey := make(map[string][]int)
 	for i, v := range view.Identities {
@@ -130,10 +130,11 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 		return "these keepers did not answer: " + term.SafeText(strings.Join(view.SilentKeepers, ", "))
 	}
 	if answer.GetIsPartial() {
-		return "the keepers' list has overflowed, and lacks the identities that expire first"
+		return "the keepers' list reached its size limit, so the identities that expire soonest are missing"
 	}
 	if evicted := answer.GetEvictedKeepers(); len(evicted) > 0 {
-		return "it may lack the last clients of these evicted keepers: " + term.SafeText(strings.Join(evicted, ", "))
+		return "it may be missing the newest clients issued by these evicted keepers: " +
+			term.SafeText(strings.Join(evicted, ", "))
 	}
 	return ""
 }

@@ -31,7 +31,7 @@ func newMoveRootCmd(e *cli.Env) *cobra.Command {
 			defer stop()
 			if home.HasRoot() {
 				if order.Passphrase, err = e.Prompter.ReadPassphrase(ctx, passphraseFile,
-					"Passphrase of the root key: "); err != nil {
+					"Root key passphrase: "); err != nil {
 					return err
 				}
 				defer clear(order.Passphrase)
@@ -44,17 +44,17 @@ func newMoveRootCmd(e *cli.Env) *cobra.Command {
 			if err := home.MoveRoot(args[0], order, passphraseFile, time.Now()); err != nil {
 				return err
 			}
-			e.RecordChange("the root was moved to %s", args[0])
+			e.RecordChange("the root key was moved to %s", args[0])
 			if isReplaced {
 				e.Warn(newroot.ReplacedRootText)
 			}
 			return e.PrintResult(map[string]string{"out": args[0]}, func(w io.Writer) {
 				if isReplaced {
-					fmt.Fprintf(w, "The replaced root key is in %s, and no longer in %s.\n", args[0], home)
+					fmt.Fprintf(w, "Moved the previous root key to %s. It is no longer in %s.\n", args[0], home)
 					return
 				}
-				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
-					"Copy that file and its passphrase to two places elsewhere, and delete them here: "+
+				fmt.Fprintf(w, "Moved the root key to %s. It is no longer in %s.\n"+
+					"Store that file and its passphrase in two separate places, then delete them from this machine: "+
 					"anyone who has both controls the cluster.\n", args[0], home)
 			})
 		}),

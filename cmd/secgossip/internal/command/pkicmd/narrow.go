@@ -44,8 +44,8 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 			return e.PrintResult(map[string]string{
 				"client": string(token.Subject), "token_id": token.IDText(), "out": out,
 			}, func(w io.Writer) {
-				fmt.Fprintf(w, "The new token of client %s is in %s. "+
-					"Replace client/token on the client's host with it. Then revoke the old token:\n"+
+				fmt.Fprintf(w, "Wrote a new token for client %q to %s. "+
+					"Use it to replace client/token on the client's machine. Then revoke the old token:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))
 			})
 		}),
@@ -53,7 +53,7 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&grants, "grant", nil, "keep this `GRANT` in the new token; repeatable")
-	flags.StringVar(&out, "out", "", "write the token to the new `FILE`")
+	flags.StringVar(&out, "out", "", "write the token to `FILE`, which must not exist yet")
 	flags.StringVar(&passphraseFile, "passphrase-file", "", optionalPassphraseUsage)
 	return cmd
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	outUsage                = "write the identity to `DIR`, which must be new or empty; - for a pipe into enroll"
+	outUsage                = "write the identity to `DIR`, which must be new or empty; - to pipe it into enroll"
 	optionalPassphraseUsage = "read the root key's passphrase, if needed, from `FILE`; - for stdin"
 )
 

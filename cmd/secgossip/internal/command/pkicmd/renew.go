@@ -29,7 +29,8 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 				return renewVia(cmd.Context(), e, home, destination, root, hasNewKey)
 			}
 			if hasNewKey || home.IsLaptop() {
-				return fmt.Errorf("%w: to certify the client of a laptop, name a member by --via", session.ErrUsage)
+				return fmt.Errorf("%w: to renew a laptop's client, specify a host in the cluster with --via",
+					session.ErrUsage)
 			}
 			unlock, dir, err := pkiflag.KeySourceOf(home, unlock)
 			if err != nil {
@@ -44,9 +45,9 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 			}); err != nil {
 				return err
 			}
-			e.RecordChange("the issuing CA of this keeper was renewed")
+			e.RecordChange("this keeper's issuing key was renewed")
 			return e.PrintResult(map[string]time.Time{"until": until}, func(w io.Writer) {
-				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n",
+				fmt.Fprintf(w, "Renewed this keeper's issuing key until %s. Restart the agent to use it.\n",
 					term.FormatDate(until))
 			})
 		}),
@@ -54,7 +55,7 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	root.AddFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
 	cmd.Flags().StringVar(&destination, "via", "",
-		"renew this home's client, using the records of the cluster host `HOST`")
+		"renew this home's client, using the cluster's records on `HOST`")
 	cmd.Flags().BoolVar(&hasNewKey, "new-key", false, pkiflag.NewKeyUsage)
 	return cmd
 }

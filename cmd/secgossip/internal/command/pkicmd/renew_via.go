@@ -36,19 +36,19 @@ func renewVia(
 	if err != nil {
 		return err
 	}
-	e.RecordChange("client %s was certified again", former.Subject)
+	e.RecordChange("client %s was renewed", former.Subject)
 	if hasNewKey {
-		e.Warn("this does not end the former key. After a theft, run {}",
+		e.Warn("this does not revoke the previous key. If it was stolen, run {}",
 			problem.Here("secgossip evict client {1} --since TIME --via HOST", former.Subject))
 	}
 	return e.CallWith(ctx, e.ConnectToAnyAgent, func(ctx context.Context, s *session.Session) error {
 		if _, err := s.Members(ctx, client.MemberFilter{}); err != nil {
-			e.Warn("client {} is certified again, but its first call has failed", former.Subject)
+			e.Warn("client {} was renewed, but a test request to the agent failed", former.Subject)
 			return err
 		}
 		until, _ := homedir.ClientExpiry(s.Operator, time.Now())
 		return e.PrintResult(map[string]time.Time{"until": until}, func(w io.Writer) {
-			fmt.Fprintf(w, "Client %s works again, until %s. It is renewed while it is in use.\n",
+			fmt.Fprintf(w, "Renewed client %q until %s. It renews automatically while in use.\n",
 				former.Subject, term.FormatDate(until))
 		})
 	})

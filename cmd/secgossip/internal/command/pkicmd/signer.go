@@ -30,7 +30,8 @@ func newSignerCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if home.HasIssuer() {
-				e.Warn("this client's key is on a keeper, so listing it does not stop a stolen keeper")
+				e.Warn("this client's key is on a keeper, so listing it in a signers file will not protect you if " +
+					"that keeper is stolen")
 			}
 			return e.PrintResult(map[string]string{"signer": line}, func(w io.Writer) { fmt.Fprintln(w, line) })
 		}),

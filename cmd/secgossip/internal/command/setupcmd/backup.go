@@ -31,14 +31,15 @@ func NewBackupCmd(e *cli.Env) *cobra.Command {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
 				return problem.New(fmt.Errorf("%s: %w", out, os.ErrExist),
-					"a backup is never overwritten: name another file")
+					"choose another file name, because backups are never overwritten")
 			}
 			if err := passphrase.CheckFlags(home); err != nil {
 				return err
 			}
 			if home.HasRoot() && passphrase.FileToCreate != "" {
 				return problem.New(
-					fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", session.ErrUsage),
+					fmt.Errorf("%w: a backup that contains the root key must use that key's passphrase",
+						session.ErrUsage),
 					"replace --create-passphrase-file with --passphrase-file")
 			}
 			order := homedir.BackupOptions{WorkFactor: e.WorkFactor}
@@ -48,7 +49,7 @@ func NewBackupCmd(e *cli.Env) *cobra.Command {
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
 			if home.HasRoot() {
-				order.Passphrase, err = e.Prompter.ReadPassphrase(ctx, passphrase.File, "Passphrase of the root key: ")
+				order.Passphrase, err = e.Prompter.ReadPassphrase(ctx, passphrase.File, "Root key passphrase: ")
 			} else {
 				order.Passphrase, err = e.Prompter.ObtainNewPassphrase(ctx, passphrase, "Passphrase for the backup: ")
 			}
@@ -75,10 +76,10 @@ func NewBackupCmd(e *cli.Env) *cobra.Command {
 			e.RecordChange("a backup was written to %s", out)
 			return e.PrintResult(map[string]any{"out": out, "root": home.HasRoot()}, func(w io.Writer) {
 				if isReplaced {
-					fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places.\n", home, out)
+					fmt.Fprintf(w, "Backed up %s to %s. Store the backup and its passphrase separately.\n", home, out)
 					return
 				}
-				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: "+
+				fmt.Fprintf(w, "Backed up %s to %s. Store the backup and its passphrase separately: "+
 					"anyone who has both controls ", home, out)
 				if home.HasRoot() {
 					fmt.Fprint(w, "the cluster.\n")

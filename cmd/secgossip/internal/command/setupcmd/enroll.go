@@ -50,7 +50,8 @@ func NewEnrollCmd(e *cli.Env) *cobra.Command {
 		Example: `  # Enroll this machine, and paste the invitation when prompted
   secgossip enroll`,
 		Args: cli.WithArgsHint(cli.UsageArgs(cobra.NoArgs), "sgi_",
-			"other users can see arguments, so run the command without the invitation, and then paste it"),
+			"run the command without the invitation, then paste it at the prompt. "+
+				"Other users can see command-line arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := e.HardenProcess(); err != nil {
 				return err
@@ -79,8 +80,8 @@ func NewEnrollCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if sshKey != nil && (input.packed != nil || input.invitation.IsShared) {
-				return problem.New(fmt.Errorf("%w: --ssh-key needs the invitation of a client", session.ErrUsage),
-					"the input was not used; run {} on the laptop or a keeper",
+				return problem.New(fmt.Errorf("%w: --ssh-key requires a client invitation", session.ErrUsage),
+					"the input was not used; to invite a client, run {} on your laptop or a keeper",
 					problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
 			}
 			if e.NodeObstacle() != nil && (input.invitation.IsShared || input.packed != nil && input.packed.HasNode()) {
@@ -107,14 +108,14 @@ func NewEnrollCmd(e *cli.Env) *cobra.Command {
 				agentlist.AddKeepersToNewClient(ctx, e, home, false)
 				return printEnrolledClient(e, home, identity.Name, identity.Cluster)
 			}
-			e.RecordChange("node %s was enrolled in %s", identity.Name, home)
+			e.RecordChange("host %s was enrolled in %s", identity.Name, home)
 			if err := flags.agent.PrepareAndStartService(cmd.Context()); err != nil {
 				return err
 			}
 			warnIfAlone(ctx, e, home, flags.agent)
 			return e.PrintResult(map[string]string{"node": string(identity.Name), "home": string(home)},
 				func(w io.Writer) {
-					fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s",
+					fmt.Fprintf(w, "Enrolled this host as %q. Its files are in %s. %s",
 						identity.Name, home, flags.agent.StartText(home))
 				})
 		},
@@ -136,8 +137,9 @@ func openSSHKey(home homedir.Home, path string) (*sshagent.Key, error) {
 	case path == "":
 		return nil, nil
 	case home.HasNodeAlone(): // the agent renews the client of its home, and has no access to ssh-agent
-		return nil, problem.New(fmt.Errorf("%w: --ssh-key: %s is the home of a node", session.ErrUsage, home),
-			"name another folder by --home")
+		return nil, problem.New(fmt.Errorf("%w: cannot use --ssh-key in %s, which holds a host's identity",
+			session.ErrUsage, home),
+			"choose another folder with --home")
 	}
 	key, err := sshagent.Open(path)
 	if err != nil {
@@ -149,7 +151,7 @@ func openSSHKey(home homedir.Home, path string) (*sshagent.Key, error) {
 func printEnrolledClient(e *cli.Env, home homedir.Home, name, cluster pki.Name) error {
 	e.RecordChange("client %s was enrolled in %s", name, home)
 	return e.PrintResult(map[string]string{"client": string(name), "home": string(home)}, func(w io.Writer) {
-		fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  %s\n", name, cluster, suggestFirstCommand(home))
+		fmt.Fprintf(w, "Enrolled client %q in cluster %q. Try:\n  %s\n", name, cluster, suggestFirstCommand(home))
 	})
 }
 
@@ -163,12 +165,12 @@ func printClientRights(e *cli.Env, home homedir.Home, cluster pki.Name) error {
 	result := map[string]string{
 		"client": string(token.Subject), "home": string(home), "until": token.NotAfter.Format(time.RFC3339),
 	}
-	limit := "It is renewed while it is in use. Otherwise it ends at " + term.FormatDate(token.NotAfter)
+	limit := "It renews automatically while in use. If unused, it expires on " + term.FormatDate(token.NotAfter)
 	if token.IsFinal() {
-		limit = "It ends at " + term.FormatDate(token.NotAfter) + ", and is not renewed"
+		limit = "It expires on " + term.FormatDate(token.NotAfter) + " and will not be renewed"
 	}
 	return e.PrintResult(result, func(w io.Writer) {
-		fmt.Fprintf(w, "Client %s of cluster %s now has the grants %s.\n%s.\n", token.Subject, cluster,
+		fmt.Fprintf(w, "Updated client %q in cluster %q. It now has the grants %s.\n%s.\n", token.Subject, cluster,
 			term.SafeText(fmt.Sprint(token.Grants)), limit)
 	})
 }
@@ -202,7 +204,7 @@ func readEnrollInput(ctx context.Context, e *cli.Env, home homedir.Home) (enroll
 	}
 	if !isTyped && !home.IsEmpty() && !home.HasClientAlone() {
 		notice := time.AfterFunc(idleInputDelay, func() {
-			e.Warn("this host is already a member; waiting for its new identity or a client's invitation on stdin")
+			e.Warn("this host is already enrolled; waiting for its new identity or a client invitation on stdin")
 		})
 		defer notice.Stop()
 	}
@@ -215,15 +217,15 @@ func readEnrollInput(ctx context.Context, e *cli.Env, home homedir.Home) (enroll
 	case home.HasClientAlone() && err == nil:
 		return input, nil
 	case errors.Is(err, enroll.ErrSeveral) && occupied == nil:
-		return input, problem.New(err, "nothing was changed; give this host only its own line. "+
-			"`invite client NAME` needs --grant, or it invites two hosts")
+		return input, problem.New(err, "nothing was changed; give this host only its own invitation. "+
+			"If you meant to invite a client, add --grant: without it, `invite client NAME` invites two hosts")
 	case input.packed != nil, err != nil && !errors.Is(err, enroll.ErrInvitation):
 		return input, err
 	case occupied != nil:
 		return input, occupied
 	case err != nil:
 		return input, problem.New(err,
-			"nothing was changed; paste the whole line that {} prints. In CI, check that the secret is set",
+			"nothing was changed; paste the whole invitation that {} prints. In CI, check that the secret is set",
 			problem.OnKeeper("secgossip invite NAME"))
 	}
 	return input, home.CheckInvitation(input.invitation)
@@ -239,7 +241,7 @@ func enrollHome(ctx context.Context, e *cli.Env, home homedir.Home, invitation e
 	if err != nil {
 		return identity, err
 	}
-	onRetry := func(err error) { e.Warn(fmt.Sprintf("asking the keeper again: %v", err)) }
+	onRetry := func(err error) { e.Warn(fmt.Sprintf("retrying the request to the keeper: %v", err)) }
 	options := homedir.RedeemOptions{
 		Name: name, SSHKey: sshKey, SlotWait: e.Timeout, OnRetry: onRetry,
 		RPCAddr: e.RPCAddr, IsRepeat: home.HasClientAlone(),
@@ -256,8 +258,8 @@ func enrollHome(ctx context.Context, e *cli.Env, home homedir.Home, invitation e
 					admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
 				}
 				if admitted.RPCAddr == cli.DefaultRPC {
-					e.Warn("the keeper's agent accepts calls only from its own host. If this is another host, set "+
-						"`rpc-addr: :7373` on {}, and write {} into client/rpc-addr of this home", got.Keeper,
+					e.Warn("the keeper's agent only accepts local connections. If you are on another machine, "+
+						"set `rpc-addr: :7373` on {}, and put {} in the file client/rpc-addr in this home", got.Keeper,
 						net.JoinHostPort(invitation.Addresses[0].Addr().String(), "7373"))
 				}
 				return nil
@@ -276,7 +278,7 @@ func enrollHome(ctx context.Context, e *cli.Env, home homedir.Home, invitation e
 func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error) {
 	if !invitation.IsShared {
 		if node != "" {
-			return "", fmt.Errorf("%w: --node: this invitation is for one host and already contains its name",
+			return "", fmt.Errorf("%w: cannot use --node, because this invitation already specifies a name",
 				session.ErrUsage)
 		}
 		return "", nil
@@ -288,10 +290,11 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 	host, _, _ = strings.Cut(strings.ToLower(host), ".")
 	name, invalid := pki.ParseName(host)
 	if err = cmp.Or(err, invalid); err == nil && host == "localhost" {
-		err = errors.New("every host is called localhost")
+		err = errors.New("localhost is not a unique name")
 	}
 	if err != nil {
-		return "", problem.New(fmt.Errorf("%w: the host name is not a valid node name: %w", session.ErrUsage, err),
+		return "", problem.New(fmt.Errorf("%w: cannot enroll under this machine's host name: %w",
+			session.ErrUsage, err),
 			"choose a name with --node; the invitation was not used")
 	}
 	return name, nil
@@ -309,7 +312,7 @@ func readInvitationOrPacked(e *cli.Env) (input enrollInput, err error) {
 	_, typed := term.TerminalOf(e.Stdin)
 	if typed {
 		defer e.Prompter.DiscardTypedInput()
-		e.Prompter.AskForSecret("Paste the line that `secgossip invite` has printed: ")
+		e.Prompter.AskForSecret("Paste the invitation from `secgossip invite`: ")
 	}
 	text := make([]byte, 0, maxPasteSize)
 	defer func() { clear(text) }()
@@ -327,8 +330,8 @@ func readInvitationOrPacked(e *cli.Env) (input enrollInput, err error) {
 		case err == nil:
 			return input, nil
 		case bytes.HasPrefix(bytes.TrimSpace(text), []byte(gzipInBase64)):
-			return input, problem.New(fmt.Errorf("%w: the input is a home that tar has packed", session.ErrUsage),
-				"it needs no enroll; pipe it into `base64 -di | tar -C DIR -xzo`, and use --home DIR")
+			return input, problem.New(fmt.Errorf("%w: the input is a tar archive, not an invitation", session.ErrUsage),
+				"unpack it instead of enrolling: pipe it into `base64 -di | tar -C DIR -xzo`, then use --home DIR")
 		case ended == io.EOF && errors.Is(err, enroll.ErrNone) && bytes.IndexByte(text, 0) >= 0:
 			return input, problem.New(fmt.Errorf("%w: the input is binary or UTF-16", session.ErrUsage),
 				"nothing was changed; save the secret as UTF-8")
@@ -337,12 +340,12 @@ func readInvitationOrPacked(e *cli.Env) (input enrollInput, err error) {
 		case ended != nil:
 			return input, errors.Join(err, ended)
 		case len(text) == cap(text):
-			return input, fmt.Errorf("%w; %d bytes were read", err, maxPasteSize)
+			return input, fmt.Errorf("%w; gave up after reading %d bytes", err, maxPasteSize)
 		case !typed, isBlank && errors.Is(err, enroll.ErrNone):
 		case isBlank, !errors.Is(err, enroll.ErrIncompleteInvitation):
 			return input, err
 		default: // an email program may have split the invitation into lines
-			fmt.Fprint(e.Stderr, "This is only a part. Paste the rest, or press Enter to give up: ")
+			fmt.Fprint(e.Stderr, "The invitation is incomplete. Paste the rest, or press Enter to cancel: ")
 		}
 	}
 }

@@ -18,16 +18,19 @@ import (
 // enrollToStdout enrolls a client in a temporary home, and prints that home in the form that `enroll` reads.
 func enrollToStdout(e *cli.Env, cmd *cobra.Command, out string) error {
 	if out != pkicmd.StdoutPath {
-		return problem.New(fmt.Errorf("%w: --out takes only -", session.ErrUsage), "for a file, write --out - > FILE")
+		return problem.New(fmt.Errorf("%w: --out only accepts - (stdout)", session.ErrUsage),
+			"to write to a file, use --out - > FILE")
 	}
 	for _, flag := range []string{"json", "ssh-key", "node", "start"} {
 		if cmd.Flags().Changed(flag) {
-			return fmt.Errorf("%w: --out - prints a client with its key, so leave out --%s", session.ErrUsage, flag)
+			return fmt.Errorf("%w: --%s cannot be used with --out -, which prints a client and its private key",
+				session.ErrUsage, flag)
 		}
 	}
 	if _, isTerminal := term.TerminalOf(e.Stdout); isTerminal {
-		return problem.New(fmt.Errorf("%w: --out - writes a private key, and stdout is a terminal", session.ErrUsage),
-			"the invitation was not used; add a file, such as: > ci.secret")
+		return problem.New(fmt.Errorf("%w: refusing to print a private key with --out -, because stdout is a terminal",
+			session.ErrUsage),
+			"the invitation was not used; redirect the output to a file, for example: > ci.secret")
 	}
 	ctx, stop := cli.UntilSignal(cmd.Context())
 	defer stop()
@@ -37,8 +40,9 @@ func enrollToStdout(e *cli.Env, cmd *cobra.Command, out string) error {
 			return err
 		}
 		if input.packed != nil || input.invitation.IsShared {
-			return problem.New(fmt.Errorf("%w: --out - needs the invitation of a client", session.ErrUsage),
-				"the input was not used; run {}", problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
+			return problem.New(fmt.Errorf("%w: --out - requires a client invitation", session.ErrUsage),
+				"the input was not used; to invite a client, run {}",
+				problem.OnKeeper("secgossip invite client NAME --grant GRANT"))
 		}
 		if _, err := enrollHome(ctx, e, home, input.invitation, enrollFlags{out: out}, nil); err != nil {
 			return err
@@ -52,7 +56,7 @@ func enrollToStdout(e *cli.Env, cmd *cobra.Command, out string) error {
 		e.RecordChange("client %s was enrolled", own.Name)
 		line, err := pkicmd.FormatSigner(own)
 		until, _ := homedir.ClientExpiry(own, time.Now())
-		fmt.Fprintf(e.Stderr, "This secret of client %s ends on %s. Its line for a file of signers is:\n%s\n",
+		fmt.Fprintf(e.Stderr, "The secret for %q expires on %s. Public key, for a signers file:\n%s\n",
 			own.Name, term.FormatDate(until), line)
 		return err
 	})

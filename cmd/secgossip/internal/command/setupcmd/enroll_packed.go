@@ -68,11 +68,11 @@ func installPacked(
 		pkicmd.WarnOfFormerIssuer(e, got.Name)
 	}
 	if !p.HasNode() {
-		e.Warn("the input is a private key, not an invitation, which is normal for a CI secret. " +
-			"If that key was created on a keeper, do not list it as a signer")
+		e.Warn("the input is a private key, not an invitation. This is normal for a CI secret, " +
+			"but if the key was created on a keeper, do not add it to a signers file")
 		return printEnrolledClient(e, home, got.Name, got.Cluster)
 	}
-	e.RecordChange("node %s was enrolled in %s", got.Name, home)
+	e.RecordChange("host %s was enrolled in %s", got.Name, home)
 	agentText, err := flags.agent.StartOrRestart(context.WithoutCancel(ctx), home, got.HasReplaced)
 	if err != nil {
 		return err
@@ -80,17 +80,18 @@ func installPacked(
 	warnIfAlone(ctx, e, home, flags.agent)
 	return e.PrintResult(map[string]string{"node": string(got.Name), "home": string(home)},
 		func(w io.Writer) {
-			title := string(got.Name)
+			title := fmt.Sprintf("%q", got.Name)
 			if p.IsKeeper() {
-				title = "the keeper " + title
+				title = "keeper " + title
 			}
 			if got.HasReplaced {
-				fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
+				fmt.Fprintf(w, "Enrolled this host as %s with new keys, and kept its settings and state. %s",
+					title, agentText)
 			} else {
-				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, home, agentText)
+				fmt.Fprintf(w, "Enrolled this host as %s. Its files are in %s. %s", title, home, agentText)
 			}
 			if !got.HasReplaced && !settings.HasJoinTargets(home) {
-				fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
+				fmt.Fprint(w, "No join address is set. Add another host's address to retry-join in config.yaml.\n")
 			}
 			if p.IsKeeper() {
 				describeKeeperAccess(w, home, got)
@@ -122,15 +123,16 @@ func describeKeeperAccess(w io.Writer, home homedir.Home, got homedir.Installati
 	switch listen := settings.RPCListenerOf(home); {
 	case !listen.IsValid():
 	case listen.Addr().IsLoopback():
-		fmt.Fprintf(w, "Clients on other hosts cannot call it, because rpc-addr is %s.\n", listen)
+		fmt.Fprintf(w, "Remote clients cannot connect to this keeper, because rpc-addr is %s.\n", listen)
 	default:
-		fmt.Fprintf(w, "Clients on other hosts can call it if the firewall allows port %d, TCP.\n", listen.Port())
+		fmt.Fprintf(w, "Remote clients can connect to this keeper if the firewall allows TCP port %d.\n", listen.Port())
 	}
 	if got.HasNewClient {
 		fmt.Fprintf(w, "Commands on this host use the new client %s.\n", got.Name)
 	} else if !home.HasAdminClient(time.Now()) {
-		fmt.Fprintf(w, "This host has no valid client with the grant admin. To invite and evict here, create one, "+
-			"and name it by --home:\n  secgossip --home %s pki issue client %s-admin --grant admin --out %[2]s-admin\n",
+		fmt.Fprintf(w, "This host has no valid client with the admin grant. To run invite or evict here, create one, "+
+			"then select it with --home:\n"+
+			"  secgossip --home %s pki issue client %s-admin --grant admin --out %[2]s-admin\n",
 			shell.Quote(string(home)), got.Name)
 	}
 }

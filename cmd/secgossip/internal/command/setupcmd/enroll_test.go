@@ -26,7 +26,7 @@ func TestEnrollOnAMemberExplainsWhyItWaitsForAnIdlePipe(t *testing.T) {
 			time.AfterFunc(idle, func() { sender.Close() })
 			_, err := readEnrollInput(t.Context(), e, homedir.Home(home))
 			synctest.Wait()
-			if err == nil || strings.Contains(stderr.String(), "already a member") != wantsNotice {
+			if err == nil || strings.Contains(stderr.String(), "already enrolled") != wantsNotice {
 				t.Errorf("idle for %v: got %q, %v; want an error, and notice %v",
 					idle, stderr.String(), err, wantsNotice)
 			}

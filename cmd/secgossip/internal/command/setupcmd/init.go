@@ -23,6 +23,14 @@ import (
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
+// lostPassphraseText is part of the result of `init`.
+const lostPassphraseText = "Keep the root key's passphrase safe: a lost passphrase cannot be recovered."
+
+// warnOfLostPassphrase prints lostPassphraseText as a warning, for an `init` that prints no text result.
+func warnOfLostPassphrase(e *cli.Env) {
+	e.Warn(strings.ToLower(strings.TrimSuffix(lostPassphraseText, ".")))
+}
+
 // NewInitCmd returns the command `init`.
 func NewInitCmd(e *cli.Env) *cobra.Command {
 	var cluster, node, destination string
@@ -77,31 +85,39 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 			if err := home.Init(ctx, req, time.Now()); err != nil {
 				return err
 			}
-			e.RecordChange("cluster %s was made in %s", cluster, home)
+			e.RecordChange("cluster %s was created in %s", cluster, home)
 			if err := agent.PrepareAndStartService(cmd.Context()); err != nil {
+				warnOfLostPassphrase(e) // the root key already exists
 				return err
+			}
+			if e.JSON {
+				warnOfLostPassphrase(e)
 			}
 			return e.PrintResult(map[string]string{"cluster": cluster, "node": node, "home": string(home)},
 				func(w io.Writer) {
-					fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n",
+					fmt.Fprintf(w, "Created cluster %q with %s as its first keeper. Its files are in %s.\n\n",
 						cluster, node, home)
 					if passphrase.FileToCreate != "" {
-						fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n",
+						fmt.Fprintf(w, "The root key's passphrase is in %s.\n",
 							term.SafeText(passphrase.FileToCreate))
 					}
+					fmt.Fprint(w, lostPassphraseText+"\n\n")
 					if e.RPCAddr != first.RPCAddr {
-						fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, "+
-							"so set rpc-addr in config.yaml to one that it has.\n\n", term.SafeText(e.RPCAddr))
+						fmt.Fprintf(w, "Commands will connect to the agent at %s, which is not a local address. "+
+							"Set rpc-addr in config.yaml to one of this host's addresses.\n\n",
+							term.SafeText(e.RPCAddr))
 					}
 					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, "+
-							"set `advertise` in config.yaml to the public one%s.\n\n", own, agent.RestartText())
+						fmt.Fprintf(w, "This host advertises its private address, %s. "+
+							"If you have hosts on other networks, "+
+							"set `advertise` in config.yaml to its public address%s.\n\n", own, agent.RestartText())
 					}
 					fmt.Fprintln(w, agent.StartText(home))
-					fmt.Fprint(w, e.Hint("Then add another host: {} prints a line to paste there, into {}.\n\n",
+					fmt.Fprint(w, e.Hint("To add another host, run {} here, "+
+						"then paste the invitation into {} on that host.\n\n",
 						problem.Here("secgossip invite NAME"), problem.OnOther("secgossip enroll")))
-					fmt.Fprint(w, e.Hint("Then move the root's key to a backup: {}. Keep FILE and its passphrase "+
-						"elsewhere: both together bring the cluster back.\n",
+					fmt.Fprint(w, e.Hint("Then move the root key to a backup with {}. "+
+						"Store FILE and its passphrase off this host. You need both to recover the cluster.\n",
 						problem.Here("secgossip pki move-root FILE")))
 				})
 		}),

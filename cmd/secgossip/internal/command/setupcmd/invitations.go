@@ -27,10 +27,10 @@ import (
 func checkValidity(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
-		return fmt.Errorf("%w: --valid %s: 1m to %s are possible",
+		return fmt.Errorf("%w: --valid %s: must be between 1m and %s",
 			session.ErrUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
 	case client && valid > enroll.Life:
-		return fmt.Errorf("%w: --valid: the invitation of a client is valid for %s at most",
+		return fmt.Errorf("%w: --valid: a client invitation can be valid for at most %s",
 			session.ErrUsage, scalar.FormatDuration(enroll.Life))
 	}
 	return nil
@@ -48,9 +48,9 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 		return fmt.Errorf("%w: --hosts cannot be used with --client: each client needs its own invitation",
 			session.ErrUsage)
 	case order.Hosts < 1 || order.Hosts > rpcauth.MaxHosts:
-		return fmt.Errorf("%w: --hosts %d: 1 to %d are possible", session.ErrUsage, order.Hosts, rpcauth.MaxHosts)
+		return fmt.Errorf("%w: --hosts %d: must be between 1 and %d", session.ErrUsage, order.Hosts, rpcauth.MaxHosts)
 	case len(args) > 1, order.Names == "":
-		return fmt.Errorf("%w: --hosts takes one pattern for the names of all hosts, such as 'web-*'", session.ErrUsage)
+		return fmt.Errorf("%w: --hosts takes a single name pattern, such as 'web-*'", session.ErrUsage)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (view OpenInvitationView) buildReplacement(isRepeat bool, now time.Time) st
 // ShowClosedInvitations prints why each invitation is closed, and the command for a new invitation.
 func ShowClosedInvitations(e *cli.Env, w io.Writer, closed []OpenInvitationView) {
 	for _, invitation := range closed {
-		fmt.Fprint(w, e.Hint("\n{} for {} is closed, because {}.\n  If you want a new one, run {}\n",
+		fmt.Fprint(w, e.Hint("\n{} for {} is closed, because {}.\n  To create a new invitation, run {}\n",
 			term.SafeText(invitation.ID),
 			term.SafeText(invitation.Name), term.SafeText(invitation.ClosedReason),
 			problem.Here(invitation.Replacement)))
@@ -151,7 +151,7 @@ func printInvitationList(e *cli.Env, answer *secgossipv1.ListInvitationsResponse
 	return e.PrintResult(map[string][]OpenInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {
 		defer ShowClosedInvitations(e, w, closed)
 		if len(views) == 0 {
-			fmt.Fprintln(w, "No invitation is open at this keeper. Ask each other keeper with --rpc-addr.")
+			fmt.Fprintln(w, "This keeper has no open invitations. To check the other keepers, use --rpc-addr.")
 			return
 		}
 		term.WriteTable(w, term.TableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"},
@@ -163,6 +163,6 @@ func printInvitationList(e *cli.Env, answer *secgossipv1.ListInvitationsResponse
 					term.SafeText(invitation.Inviter),
 				}
 			}))
-		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")
+		fmt.Fprintln(w, "\nTo close an invitation, run `secgossip evict ID`.")
 	})
 }

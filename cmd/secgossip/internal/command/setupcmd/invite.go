@@ -59,7 +59,7 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if list {
 				if len(args) > 0 {
-					return fmt.Errorf("%w: --list takes no NAME", session.ErrUsage)
+					return fmt.Errorf("%w: --list does not take a NAME", session.ErrUsage)
 				}
 				return listInvitations(cmd.Context(), e)
 			}
@@ -67,17 +67,18 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 			if isKind && (len(grants) > 0 || order.isRepeat) {
 				client, args = true, args[1:]
 			} else if isKind {
-				e.Warn("this invites a host that is called client, too. " +
-					"To invite a client, list its permissions with --grant")
+				e.Warn("this also invites a host named \"client\". To invite a client instead, " +
+					"list its permissions with --grant")
 				if err := confirmHosts(cmd.Context(), e, args); err != nil {
 					return err
 				}
 			} else if len(args) > 1 && (args[0] == "node" || args[0] == "keeper") {
-				e.Warn("this invites a host that is called {}, too. To invite one host, give only its name. "+
-					"A keeper needs --role keeper and --via", args[0])
+				e.Warn("this also invites a host named \"{}\". To invite one host, pass only its name. "+
+					"To set up a keeper, add --role keeper and --via", args[0])
 			}
 			if order.isRepeat && (!client || len(grants) == 0) {
-				return fmt.Errorf("%w: --again adds grants: write `invite client NAME --again --grant GRANT`",
+				return fmt.Errorf("%w: --again requires a client and the grants to add, "+
+					"as in `invite client NAME --again --grant GRANT`",
 					session.ErrUsage)
 			}
 			isOneHost := len(args) == 1 && !client && order.Hosts == 0
@@ -103,7 +104,8 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if client != (len(grants) > 0) {
-				return problem.New(fmt.Errorf("%w: the word client and --grant go together", session.ErrUsage),
+				return problem.New(fmt.Errorf("%w: `invite client` and --grant must be used together",
+					session.ErrUsage),
 					"to invite a client, run {}", problem.Here("secgossip invite client {1} --grant GRANT", names[0]))
 			}
 			if remote.destination != "" {
@@ -124,11 +126,11 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 		fmt.Sprintf("create one invitation for this `NUMBER` of new hosts, at most %d", rpcauth.MaxHosts))
 	cmd.Flags().DurationVar(&order.valid, "valid", enroll.Life,
 		fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
-	cmd.Flags().BoolVar(&list, "list", false, "list the open invitations of this keeper")
+	cmd.Flags().BoolVar(&list, "list", false, "list this keeper's open invitations")
 	cmd.Flags().StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
 	cmd.Flags().DurationVar(&order.Life, "life", 0,
-		"let a client expire after this `DURATION`, at least 5m. For a host, set the lifetime of each renewed "+
-			"certificate (default 30 days)")
+		"expire the client after this `DURATION`, at least 5m. For a host, "+
+			"set the lifetime of each renewed certificate (default 30 days)")
 	cmd.Flags().BoolVar(&order.isRepeat, "again", false, "add grants to an existing client, which keeps its key")
 	remote.addFlags(cmd)
 	return cmd
@@ -172,13 +174,15 @@ func printInvitations(ctx context.Context, e *cli.Env, order invitationOrder, na
 		return refused.asError()
 	}
 	if slices.ContainsFunc(views, func(view invitationView) bool { return view.canWiden }) {
-		e.Warn("this keeper is older: the client also gets the grants of its revoked and narrowed tokens. " +
-			"Without --life, it loses its time limit. To prevent that, upgrade the keeper and invite again")
+		e.Warn("this keeper runs an older version, so the client also regains the grants from its revoked and " +
+			"narrowed tokens. Without --life, its time limit is removed too. To prevent this, " +
+			"upgrade the keeper and invite the client again")
 	}
 	for _, view := range views {
 		if order.isRepeat && !view.hasHeldGrants {
-			e.Warn("this keeper knows no client {}, or its latest token is revoked. So this invitation gives only "+
-				"the grants that you typed. To check the name, run {}", view.Name, problem.Here("secgossip pki list"))
+			e.Warn("the invitation has only the grants that you specified, "+
+				"because this keeper does not know client {} or its latest token was revoked. "+
+				"To check the name, run {}", view.Name, problem.Here("secgossip pki list"))
 		}
 	}
 	e.RecordChange("%d hosts were invited", len(views))
@@ -196,8 +200,9 @@ func printInvitations(ctx context.Context, e *cli.Env, order invitationOrder, na
 		}
 		fmt.Fprint(w, lines.String()) // one write, so that `enroll` never reads only the first of several invitations
 		if addr := firstIfAllPrivate(views[0].addresses); addr.IsValid() {
-			fmt.Fprintf(e.Stderr, "The invitation points to %s, which other networks cannot reach. For a host there, "+
-				"first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n",
+			fmt.Fprintf(e.Stderr, "The invitation points to %s, which other networks cannot reach. "+
+				"To enroll from another network, first set `advertise` in this keeper's config.yaml to its public "+
+				"address, and restart its agent.\n",
 				addr)
 		}
 		printInvitationUsage(e, views[0])
@@ -212,17 +217,17 @@ func printInvitationUsage(e *cli.Env, view invitationView) {
 		ends = view.ExpiresAt.Local().Format("2006-01-02 15:04 MST")
 	}
 	if _, isTerminal := term.TerminalOf(e.Stdout); isTerminal && view.Hosts <= 1 {
-		fmt.Fprint(e.Stderr, "Run `secgossip enroll` there and paste the line. ")
+		fmt.Fprint(e.Stderr, "Run `secgossip enroll` on the invited machine and paste the invitation. ")
 	}
 	switch {
 	case view.Hosts > 1:
-		fmt.Fprintf(e.Stderr, "Run `secgossip enroll` on each host and give it the line. "+
-			"Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: "+
-			"`secgossip evict %s`\n", ends, view.Hosts, view.ID)
+		fmt.Fprintf(e.Stderr, "Run `secgossip enroll` on each host and paste the invitation. "+
+			"It expires at %s and is good for %d new hosts. Anyone who has it can add a host. To close it early, "+
+			"run `secgossip evict %s`\n", ends, view.Hosts, view.ID)
 	case time.Until(view.ExpiresAt) > enroll.Life:
-		fmt.Fprintf(e.Stderr, "The invitation ends at %s. It works once, for anyone who reads it. "+
-			"To close it earlier: `secgossip evict %s`\n", ends, view.ID)
+		fmt.Fprintf(e.Stderr, "This single-use invitation expires at %s. Anyone who has it can use it. "+
+			"To close it early, run `secgossip evict %s`\n", ends, view.ID)
 	default:
-		fmt.Fprintf(e.Stderr, "The invitation ends at %s. It works once.\n", ends)
+		fmt.Fprintf(e.Stderr, "This single-use invitation expires at %s.\n", ends)
 	}
 }

@@ -21,7 +21,7 @@ func confirmHosts(ctx context.Context, e *cli.Env, names []string) error {
 	if !hasKeyboard || !hasScreen {
 		return nil
 	}
-	fmt.Fprintf(e.Stderr, "Invite %d hosts, and no client? [y/N] ", len(names))
+	fmt.Fprintf(e.Stderr, "Invite %d hosts instead of a client? [y/N] ", len(names))
 	answer, _ := bufio.NewReader(prompt.CancelableReader(ctx, e.Stdin)).ReadString('\n') // no answer means no
 	if answer := strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
 		return nil

@@ -69,8 +69,9 @@ func inviteOne(
 		return view, explainTakenClient(err, order.isRepeat, name == s.Operator.Name)
 	}
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		return view, problem.New(err, "call the keeper that has issued that token, with --rpc-addr. "+
-			"Or run {}, and invite the client with all its grants", problem.Here("secgossip evict client {1}", name))
+		return view, problem.New(err, "use --rpc-addr to connect to the keeper that issued the token. If you cannot, "+
+			"run {}, then invite the client again with all its grants",
+			problem.Here("secgossip evict client {1}", name))
 	}
 	if err != nil {
 		return view, explainInvite(err)
@@ -120,7 +121,7 @@ func (r *refusals) addNames(err error, names ...pki.Name) {
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
 	return errors.Join(lists.Convert(r, func(entry refusal) error {
-		return problem.New(fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason),
+		return problem.New(fmt.Errorf("cannot invite %s: %s", strings.Join(entry.names, ", "), entry.reason),
 			"{}", entry.hint)
 	})...)
 }
@@ -135,7 +136,7 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 		all = append(all, addr)
 	}
 	if len(all) == 0 {
-		return nil, errors.New("the agent reported no address for itself")
+		return nil, errors.New("the agent did not report its address")
 	}
 	return all, nil
 }
@@ -144,9 +145,10 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 func explainTakenClient(err error, isRepeat, isOwnName bool) error {
 	switch {
 	case isRepeat:
-		return problem.NameTaken.Wrap(err, "run this as the client that has invited it, at an upgraded keeper")
+		return problem.NameTaken.Wrap(err, "run this command as the client that originally invited it, "+
+			"and use an upgraded keeper")
 	case isOwnName:
-		return problem.NameTaken.Wrap(err, "use another name, because this is your own client")
+		return problem.NameTaken.Wrap(err, "use another name, because this one belongs to your own client")
 	}
 	return problem.NameTaken.Wrap(err, "{}. To add grants to that client, use --again", problem.NameTaken.Fix)
 }
@@ -163,7 +165,8 @@ func explainInvite(err error) error {
 	case status == connect.CodeInvalidArgument && rpc.HasProblem(err, problem.OldAgentForHosts):
 		return problem.OldAgentForHosts.Explain(err)
 	case status == connect.CodeUnimplemented:
-		return problem.OldAgent.Wrap(err, "that agent is older than this command: upgrade it, or use {}",
+		return problem.OldAgent.Wrap(err, "upgrade that agent, which is too old for this command. "+
+			"If you cannot, use {}",
 			problem.Here("secgossip pki issue node NAME --out DIR"))
 	}
 	return err

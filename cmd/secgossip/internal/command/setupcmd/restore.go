@@ -46,13 +46,13 @@ func NewRestoreCmd(e *cli.Env) *cobra.Command {
 				defer file.Close()
 				order.Source = file
 			} else if passphraseFile == "" || passphraseFile == "-" {
-				return fmt.Errorf("%w: with the backup on stdin, pass its passphrase in a file with --passphrase-file",
+				return fmt.Errorf("%w: reading the backup from stdin requires --passphrase-file with a file name",
 					session.ErrUsage)
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
 			if order.Passphrase, err = e.Prompter.ReadPassphrase(ctx, passphraseFile,
-				"Passphrase of the backup: "); err != nil {
+				"Backup passphrase: "); err != nil {
 				return err
 			}
 			defer clear(order.Passphrase)
@@ -93,33 +93,34 @@ func restoreHome(ctx context.Context, e *cli.Env, home homedir.Home, order homed
 	// Later commands must call the restored host. --rpc-addr only named the host to compare settings with.
 	e = e.CopyWithAddr("")
 	return e.PrintResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",
+		fmt.Fprintf(w, "Restored %s from the backup taken on %s (cluster %q).\n",
 			home, term.FormatDate(restored.CreatedAt), restored.Cluster)
 		if len(restored.RenewedCertificates) > 0 {
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.RenewedCertificates, ", "))
 		}
 		if restored.HasExpiredIssuer {
-			fmt.Fprintln(w, "Its certificates have expired, and this backup lacks the root key to renew them. "+
+			fmt.Fprintln(w, "The restored certificates have expired, and cannot be renewed without the root key. "+
 				"Restore a backup that has the root key.")
 		}
 		if restored.Opener != "" {
-			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, "+
-				"or put the file at the path in config.yaml.\n", restored.Opener)
+			fmt.Fprintf(w, "The secret that unlocks this host's keys is in %s. "+
+				"Point unlock-passphrase-file or unlock-identity-file at it, "+
+				"or move it to the path set in config.yaml.\n", restored.Opener)
 		}
 		if advertised, err := settings.ReadAdvertise(home); err == nil && len(advertised) > 0 {
 			fmt.Fprintf(w,
-				"Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
+				"The advertised address is %s. If this host's address is different, update `advertise` in %s first.\n",
 				term.SafeText(strings.Join(advertised, ", ")), filepath.Join(string(home), "config.yaml"))
 		}
 		if restored.Node != "" {
 			own.writeSettings(w)
 			missing.writeComparison(w)
-			fmt.Fprint(w, e.Hint("Evictions and bans since then are not in the backup: it learns them from the first "+
-				"member that it meets. If no other host is left,\nrepeat them once its agent runs: {}, also for "+
-				"clients.\n", problem.Here("secgossip evict NAME")))
+			fmt.Fprint(w, e.Hint("The backup does not include later evictions and bans. "+
+				"The agent gets them from the first host it reaches.\nIf no other host is left, start the agent, "+
+				"then evict those hosts and clients again with {}.\n", problem.Here("secgossip evict NAME")))
 			if home.HasIssuer() {
-				fmt.Fprint(w, e.Hint("Clients that are newer than the backup stay valid. They are missing from {}, "+
-					"unless another keeper has recorded them.\n", problem.Here("secgossip pki list")))
+				fmt.Fprint(w, e.Hint("Clients created after the backup stay valid, "+
+					"but {} only shows them if another keeper recorded them.\n", problem.Here("secgossip pki list")))
 			}
 			fmt.Fprint(w, new(startup.AgentSetup).StartText(home))
 		}
@@ -135,13 +136,14 @@ func restoreRoot(ctx context.Context, e *cli.Env, home homedir.Home, order homed
 	if err := home.RestoreRoot(order); err != nil {
 		return err
 	}
-	e.RecordChange("the root was put into %s", home)
+	e.RecordChange("the root key was restored to %s", home)
 	return e.PrintResult(map[string]string{"home": string(home)}, func(w io.Writer) {
 		if home.IsLaptop() {
-			fmt.Fprint(w, e.Hint("The root key is in {}/ca. If it has been on a server, replace it now: {}\n",
+			fmt.Fprint(w, e.Hint("Restored the root key to {}/ca. If it has ever been on a server, "+
+				"replace it now: {}\n",
 				home, problem.Here("secgossip pki rotate")))
 			return
 		}
-		fmt.Fprintf(w, "The cluster's root is in %s/ca. Make keepers with it, and remove it then.\n", home)
+		fmt.Fprintf(w, "Restored the root key to %s/ca. Remove it again once you have set up your keepers.\n", home)
 	})
 }

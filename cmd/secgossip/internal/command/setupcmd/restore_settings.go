@@ -46,10 +46,10 @@ func readRestoredSettings(home homedir.Home) restoredSettings {
 
 func (r restoredSettings) writeSettings(w io.Writer) {
 	if r.err != nil {
-		fmt.Fprintf(w, "Its settings cannot be read: %s\n", term.SafeText(r.err.Error()))
+		fmt.Fprintf(w, "Cannot read the restored settings: %s\n", term.SafeText(r.err.Error()))
 		return
 	}
-	fmt.Fprintf(w, "Its settings have:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
+	fmt.Fprintf(w, "Restored settings:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
 		listOrNone(r.handlerNames...), listOrNone(console.TagText(r.tags)), listOrNone(r.rpcAddr),
 		listOrNone(r.metricsAddr))
 }
@@ -92,7 +92,7 @@ func findMissingSettings(
 		return nil
 	})
 	if err != nil {
-		e.Warn("the settings were not compared with another host: " + rpc.ErrorText(err))
+		e.Warn("cannot compare the settings with another host: " + rpc.ErrorText(err))
 	}
 	return missing
 }
@@ -131,15 +131,16 @@ func (r restoredSettings) compareSettings(
 // writeComparison prints the missing settings. If m is nil, it prints the commands for a comparison by hand.
 func (m *missingSettings) writeComparison(w io.Writer) {
 	if m == nil {
-		fmt.Fprint(w, "Later settings are missing. Before you start the agent, compare on another host: "+
-			"`secgossip handlers` shows the handlers there,\n"+
-			"and `secgossip members` shows the last tags of this host.\n")
+		fmt.Fprint(w, "Settings changed since the backup are missing. Before you start the agent, "+
+			"check on another host:\nrun `secgossip handlers` to see its handlers, "+
+			"and `secgossip members` to see this host's last known tags.\n")
 	} else {
 		fmt.Fprintf(w,
-			"In comparison with %s, it lacks:\n  handlers for: %s\n  tags of that host: %s\n  its own last tags: %s\n",
+			"Compared with %s, this host is missing:\n  handlers for: %s\n  that host's tags: %s\n"+
+				"  its own last known tags: %s\n",
 			term.SafeText(m.Node), listOrNone(m.Filters...), listOrNone(console.TagText(m.Tags)),
 			listOrNone(console.TagText(m.FormerTags)))
 	}
-	fmt.Fprint(w, "Copy missing settings from config.yaml, config.d and handlers of another host. "+
-		"No backup has programs or folders outside the home.\n")
+	fmt.Fprint(w, "Copy any missing settings from config.yaml, config.d and handlers on another host. "+
+		"Backups never include programs or folders outside the home.\n")
 }

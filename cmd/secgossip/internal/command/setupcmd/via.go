@@ -42,8 +42,8 @@ func initVia(
 		// A repeated line needs no root key any more. It must not report success for a file with another passphrase.
 		if laptop.Membership.Node != "" && home.HasRoot() && passphrase.Path() != "" {
 			if err := home.UseRoot(ask, func(*pki.Authority) error { return nil }); err != nil {
-				return problem.New(err, "the root key keeps the passphrase of the first try. "+
-					"Name that passphrase, or another folder by --home")
+				return problem.New(err, "use the passphrase from your first attempt, "+
+					"which still protects the root key. To start over, choose another folder with --home")
 			}
 		}
 		setup := via.Setup{Node: req.Node, IsKeeper: true, Life: req.Life, Settings: first, PublicIP: laptop.PublicIP()}
@@ -57,10 +57,12 @@ func initVia(
 		if req.RPCAddr != "" {
 			result.Agent.Addr = agents[0].Addr
 		}
-		if !e.JSON {
-			fmt.Fprint(e.Stdout, e.Hint("Cluster {} is made. Its root key and the client operator are only in {}.\n"+
-				"Make a backup now, and keep it apart from the passphrase: {}\n",
-				req.Cluster, home, problem.Here("secgossip backup FILE")))
+		if e.JSON {
+			warnOfLostPassphrase(e)
+		} else {
+			fmt.Fprint(e.Stdout, e.Hint("Created cluster \"{}\". {} has the only copy of its root key and of the "+
+				"\"operator\" client.\n{}\nCreate a backup now, and store it separately from the passphrase: {}\n",
+				req.Cluster, home, lostPassphraseText, problem.Here("secgossip backup FILE")))
 		}
 		if err := reportHost(ctx, e, laptop, setup, result); err != nil {
 			return err
@@ -85,11 +87,12 @@ func (f *viaFlags) addFlags(cmd *cobra.Command) {
 
 func (f *viaFlags) checkFlags(cmd *cobra.Command, isOneHost bool) error {
 	if f.destination != "" && !isOneHost {
-		return fmt.Errorf("%w: --via sets up one host, so give one NAME and no client", session.ErrUsage)
+		return fmt.Errorf("%w: --via sets up one host, so it requires exactly one NAME and cannot be used for a "+
+			"client or with --hosts", session.ErrUsage)
 	}
 	if f.destination == "" && cmd.Flags().Changed("role") {
 		return problem.New(fmt.Errorf("%w: --role needs --via HOST", session.ErrUsage),
-			"make a keeper with {}", problem.OnRoot(
+			"to create a keeper, run {}", problem.OnRoot(
 				"secgossip pki issue node NAME --role keeper --out - | ssh root@HOST secgossip enroll --start"))
 	}
 	for _, flag := range []string{
@@ -119,7 +122,8 @@ func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitatio
 				return err
 			})
 			if setup.IsKeeper && session.ExitCode(err) == session.ExitUnreachable {
-				promotion := problem.Do("a new host needs a live keeper. If none is left, first promote a member: {}",
+				promotion := problem.Do("adding a host requires a live keeper. If none is left, "+
+					"first promote an existing host: {}",
 					problem.Here("secgossip invite NAME --role keeper --via HOST"))
 				return "", problem.New(err, "{}", problem.Join("\n", session.HintOf(err), promotion))
 			}
@@ -127,7 +131,8 @@ func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitatio
 		}
 		wasMember := laptop.Membership.Node == name
 		if wasMember && order.Life != 0 {
-			e.Warn("{} is a member, and keeps the --life of its enrollment. To change it, remove the host first", name)
+			e.Warn("{} is already enrolled, so it keeps its original --life. To change that, remove the host first",
+				name)
 		}
 		warnOfUncorrectedAddress(e, laptop, setup)
 		setup.PublicIP = laptop.PublicIP()

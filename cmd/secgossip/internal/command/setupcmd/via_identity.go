@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-var errEvicted = errors.New("the agent lists an eviction of this host")
+var errEvicted = errors.New("the agent reports that this host was evicted")
 
 // checkExistingIdentity returns an error if `invite --via` must not keep the keys of a member.
 //
@@ -32,14 +32,14 @@ func checkExistingIdentity(ctx context.Context, e *cli.Env, laptop via.Laptop, s
 		switch isEvicted := slices.Contains(answers, errEvicted); {
 		case isEvicted && node == nil:
 			return problem.New(
-				fmt.Errorf("a host called %s was evicted, and %s does not show its key",
+				fmt.Errorf("a host named %s was evicted, and %s did not report its key, so it may be the same host",
 					setup.Node, laptop.Destination),
-				"start its agent or upgrade secgossip there, and run this command again")
+				"start the agent or upgrade secgossip on that host, then run the command again")
 		case isEvicted:
 			return laptop.NewEvictedError()
 		case !slices.Contains(answers, nil): // the host may replace the last keeper
-			e.Warn("no agent answered, so this command cannot check whether {} was evicted. "+
-				"As a keeper, an evicted host would be valid again", setup.Node)
+			e.Warn("cannot check whether {} was evicted, because no agent answered. If it was, "+
+				"promoting it to keeper lets it back into the cluster", setup.Node)
 			return nil
 		}
 	}

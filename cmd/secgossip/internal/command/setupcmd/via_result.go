@@ -39,7 +39,7 @@ type hostView struct {
 
 // reportHost checks a host that is set up, and prints the result.
 func reportHost(ctx context.Context, e *cli.Env, laptop via.Laptop, setup via.Setup, result via.Result) error {
-	e.RecordChange("node %s was set up", setup.Node)
+	e.RecordChange("host %s was set up", setup.Node)
 	if err := checkHost(ctx, e, laptop, setup, result); err != nil {
 		return err
 	}
@@ -82,7 +82,8 @@ func staysEvicted(ctx context.Context, e *cli.Env, name pki.Name) bool {
 // line may only repeat that address.
 func warnOfUncorrectedAddress(e *cli.Env, laptop via.Laptop, setup via.Setup) {
 	if laptop.IsOlder && laptop.Membership.Node == setup.Node && len(setup.Settings.Advertise) > 0 {
-		e.Warn("the older program on {} adds --advertise to its earlier addresses. To replace them, first run {}",
+		e.Warn("{} runs an older version, which adds --advertise to its existing addresses. To replace them instead, "+
+			"first run {}",
 			setup.Node, problem.Here("secgossip install PACKAGES --via {1}", laptop.Destination))
 	}
 }
@@ -102,45 +103,47 @@ func checkHost(ctx context.Context, e *cli.Env, laptop via.Laptop, setup via.Set
 	switch {
 	case result.StartCommand != "":
 	case !result.HasJoined:
-		return problem.New(fmt.Errorf("%w: %s runs, but meets no member", session.ErrNotReached, setup.Node),
-			gossipPortHint+", and repeat the command")
+		return problem.New(fmt.Errorf("%w: %s is running, but cannot reach any other host",
+			session.ErrNotReached, setup.Node),
+			gossipPortHint+", then run the command again")
 	case isAgent:
 		if err := agentlist.Check(ctx, e, laptop.Home, []homedir.Agent{result.Agent})[0]; err != nil {
-			return problem.New(fmt.Errorf("%w: %s runs, but this machine cannot call it at %s: %s",
+			return problem.New(fmt.Errorf("%w: %s is running, but this machine cannot connect to it at %s: %s",
 				session.ErrUnreachable, setup.Node, result.Agent.Addr, session.DescribeAgentError(err)),
-				"{}", hintForFailedCall(err, result.Agent, laptop.HasBastion))
+				"{}", hintForFailedCall(err, result.Agent, laptop))
 		}
 	}
 	return nil
 }
 
 // hintForFailedCall returns the step after the laptop's first call of a keeper has failed with err.
-func hintForFailedCall(err error, keeper homedir.Agent, hasBastion bool) problem.Fix {
-	const otherAddress = "If the address is wrong, correct --advertise. " +
-		"If a router forwards another port, give init --rpc-addr HOST:PORT"
+func hintForFailedCall(err error, keeper homedir.Agent, laptop via.Laptop) problem.Fix {
+	const otherAddress = "If the address is wrong, correct --advertise. If a router forwards a different port, " +
+		"pass --rpc-addr HOST:PORT to init"
 	switch {
 	case session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired), rpc.IsRefusedHandshake(err),
 		connect.CodeOf(err) == connect.CodeUnauthenticated:
-		return problem.Do("the port is open, but a certificate is refused. "+
-			"Compare the clocks of this machine and {}, and repeat the command", keeper.Node)
+		return problem.Do("the port is open, but a certificate was rejected. "+
+			"Check the clocks on this machine and {}, then run the command again", keeper.Node)
 	case errors.Is(err, pki.ErrRootReplaced):
-		return problem.Do("this keeper has missed the new root key. Upgrade it with {}, and repeat the command",
-			problem.Here("secgossip install PACKAGES --via HOST"))
+		return problem.Do("this keeper missed the root key rotation. Upgrade it with {}, then run the command again",
+			problem.Here("secgossip install PACKAGES --via {1}", laptop.Destination))
 	case session.IsAnyOf(err, proxy.ErrSetting, proxy.ErrNoTunnel):
-		return problem.Do("check SECGOSSIP_PROXY, and that the proxy reaches {}. Then repeat the command", keeper.Addr)
+		return problem.Do("check that SECGOSSIP_PROXY is correct and that the proxy can reach {}, "+
+			"then run the command again", keeper.Addr)
 	case session.IsAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch, client.ErrOtherNode):
-		return problem.Do("another host or program answers there. " + otherAddress)
-	case hasBastion && !proxy.IsSet():
-		return problem.Do("ssh reaches {} through a bastion, and calls do not. Run {}, "+
-			"set SECGOSSIP_PROXY=socks5://127.0.0.1:1080, and repeat the command",
+		return problem.Do("a different host or program answered at that address. " + otherAddress)
+	case laptop.HasBastion && !proxy.IsSet():
+		return problem.Do("ssh reaches {} through a bastion, but secgossip connects directly. Open a tunnel with {}, "+
+			"set SECGOSSIP_PROXY=socks5://127.0.0.1:1080, then run the command again",
 			keeper.Node, problem.Here("ssh -f -N -D 1080 BASTION"))
 	}
 	_, port, _ := net.SplitHostPort(keeper.Addr)
-	return problem.Do("open port {}, TCP, in the firewall of {}, and repeat the command. "+otherAddress,
+	return problem.Do("open TCP port {} in the firewall on {}, then run the command again. "+otherAddress,
 		port, keeper.Node)
 }
 
-const gossipPortHint = "open the gossip port between the hosts, by default 7946, TCP and UDP"
+const gossipPortHint = "open the gossip port (7946 by default) for TCP and UDP between the hosts"
 
 // warnIfAlone warns if the agent that --start has started meets no member.
 func warnIfAlone(ctx context.Context, e *cli.Env, home homedir.Home, agent startup.AgentSetup) {
@@ -148,7 +151,7 @@ func warnIfAlone(ctx context.Context, e *cli.Env, home homedir.Home, agent start
 		return
 	}
 	if members, _ := via.AwaitJoin(ctx, home); members < 2 {
-		e.Warn("the agent runs, but meets no member: "+gossipPortHint+". {} finds other causes",
-			problem.Here("secgossip doctor"))
+		e.Warn("the agent is running, but cannot reach any other host: "+gossipPortHint+
+			". To check for other causes, run {}", problem.Here("secgossip doctor"))
 	}
 }
