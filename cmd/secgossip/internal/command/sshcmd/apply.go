@@ -54,7 +54,7 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 			}
 			contents, notes, err := choice.readAndCheckFolders(args[0])
 			if err != nil {
-				return problem.New(folderError{err}, "no host was changed; correct that, and repeat the command")
+				return problem.New(folderError{err}, "no host was changed; fix the problem and run the command again")
 			}
 			hostcmd.ShowNotes(e, notes)
 			if order.IsCheck {
@@ -94,7 +94,8 @@ func (c *hostChoice) readFolders(viaFolder string) (_ site.Contents, notes []str
 		return c.file.ReadFolders()
 	}
 	if info, err := os.Stat(viaFolder); err == nil && !info.IsDir() {
-		return nil, nil, fmt.Errorf("%q is no folder; with a file of hosts, use --node NAME and not --via", viaFolder)
+		return nil, nil, fmt.Errorf(
+			"%q is not a folder; to select a host from a host list, use --node NAME instead of --via", viaFolder)
 	}
 	for i := range c.hosts {
 		c.hosts[i].Folders = []string{viaFolder}
@@ -154,7 +155,7 @@ func applyToHosts(ctx context.Context, e *cli.Env, choice *hostChoice, contents 
 	slices.SortStableFunc(view.Hosts, func(a, b appliedView) int { return positions[a.Host] - positions[b.Host] })
 	hasStopped := err != nil && !errors.Is(err, session.ErrNotReached)
 	if len(outdated) > 0 && !hasStopped {
-		err = newOutdatedError(choice, outdated)
+		err = newOutdatedError(choice, outdated, view.Hosts)
 	}
 	return errors.Join(err, e.PrintJSON(view))
 }
@@ -170,7 +171,8 @@ func applyOnHost(
 	})
 	if err == nil && got.Mistakes != "" {
 		err = problem.New(folderError{fmt.Errorf("on %s: %.8000s", host.Label(), got.Mistakes)},
-			"nothing was changed on {}; correct the folder or the host, and repeat the command", host.Label())
+			"nothing was changed on {}; fix the problem in your folder or on the host, then run the command again",
+			host.Label())
 	}
 	return node, got, err
 }
@@ -180,17 +182,24 @@ const maxHostsWithoutTip = 10
 
 func suggestParallel(e *cli.Env, hostCount int) {
 	if _, isTerminal := term.TerminalOf(e.Stderr); isTerminal && hostCount > maxHostsWithoutTip {
-		e.Warn("note: visiting {} hosts one at a time. To speed this up, add --parallel 10", hostCount)
+		e.Warn("note: processing {} hosts one at a time. To speed this up, add --parallel 10", hostCount)
 	}
 }
 
-func newOutdatedError(choice *hostChoice, hosts []string) error {
+// newOutdatedError returns the error of --check. Its hint has only the steps that the results require.
+func newOutdatedError(choice *hostChoice, hosts []string, results []appliedView) error {
 	err := fmt.Errorf("not up to date: %s", strings.Join(hosts, ", "))
+	hint := "run the command again without --check"
 	if choice.hasVia() { // --prune would remove the files of other folders
-		return problem.New(err, "repeat the command without --check. To compare several folders, use a file of hosts")
+		return problem.New(err, "{}. To compare several folders, use a host list", hint)
 	}
-	return problem.New(err, "repeat the command with --prune instead of --check. "+
-		"If a file is only on the host, add it to a folder, or remove it there")
+	if slices.ContainsFunc(results, func(r appliedView) bool { return len(r.Removed) > 0 }) {
+		hint = "run the command again with --prune instead of --check"
+	}
+	if slices.ContainsFunc(results, func(r appliedView) bool { return len(r.OnlyOnHost) > 0 }) {
+		hint += ". If a file exists only on the host, add it to one of your folders or remove it from the host"
+	}
+	return problem.New(err, "{}", hint)
 }
 
 // reportApplied prints the text output for one host, and returns the JSON output. Each line begins with the host that

@@ -6,6 +6,7 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func TestReportOfAHostCannotImitateAnotherHost(t *testing.T) {
@@ -18,6 +19,26 @@ func TestReportOfAHostCannotImitateAnotherHost(t *testing.T) {
 	for line := range strings.Lines(out.String()) {
 		if !strings.HasPrefix(strings.TrimPrefix(line, "secgossip: note: "), "web-1: ") || strings.Contains(line, "\x1b") {
 			t.Errorf("got the line %q, want escaped text after web-1", line)
+		}
+	}
+}
+
+func TestCheckSuggestsPruneOnlyIfItWouldRemoveAFile(t *testing.T) {
+	files := []string{"handlers/greet"}
+	for _, c := range []struct {
+		viaLists []string
+		result   appliedView
+		want     string
+	}{
+		{nil, appliedView{Changed: files}, "without --check"},
+		{nil, appliedView{OnlyOnHost: files}, "without --check. If a file exists only on the host"},
+		{nil, appliedView{Removed: files}, "with --prune instead of --check"},
+		{[]string{"web-1,web-2"}, appliedView{Removed: files}, "without --check"},
+	} {
+		err := newOutdatedError(&hostChoice{viaLists: c.viaLists}, []string{"web-2"}, []appliedView{{}, c.result})
+		got := problem.FixOf(err).String()
+		if !strings.Contains(got, c.want) || strings.Contains(got, "--prune") != strings.Contains(c.want, "--prune") {
+			t.Errorf("%+v: got the hint %q, want %q", c.result, got, c.want)
 		}
 	}
 }
