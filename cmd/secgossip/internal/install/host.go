@@ -77,7 +77,7 @@ type facts struct {
 
 // describe returns the state of the host.
 func (h Host) describe() (facts, error) {
-	got, err := h.runStep("describe\n", "describe the host")
+	got, err := h.runStep("describe\n", "inspect the host")
 	var program struct{ Version string }
 	var info struct{ Agent struct{ Release string } }
 	var list struct {
@@ -125,7 +125,7 @@ func (h Host) sendPackage(data []byte) error {
 		h.ShowProgress(fmt.Sprintf("sending %d MiB: %d %%", len(data)>>20, int64(sent)*100/int64(len(data))), false)
 		_, err = h.Shell.Write(data[sent:min(sent+chunkSize, len(data))])
 	}
-	_, err = h.readStep("receive the package") // also explains a failed write
+	_, err = h.readStep("transfer the package") // also explains a failed write
 	return err
 }
 
@@ -151,14 +151,14 @@ func (h Host) readStep(action string) (map[string]string, error) {
 			return got, nil
 		case key == "failed":
 			return nil, problem.New(errors.New(strings.Join(slices.Insert(messages, 0, "cannot "+action+":"), "\n")),
-				"fix that, and repeat the command")
+				"fix the problem and run the command again")
 		case key == "note":
 			h.ShowNote(fmt.Sprintf("%.500s", value))
 		case key == "busy":
-			h.ShowProgress("waiting for the package manager, which another process uses", true)
+			h.ShowProgress("waiting for another process to release the package manager lock", true)
 		case len(got) < maxFacts:
 			got[key] = value
 		}
 	}
-	return nil, fmt.Errorf("cannot %s: the host has printed more than %d lines", action, maxStepLines)
+	return nil, fmt.Errorf("cannot %s: the host printed more than %d lines", action, maxStepLines)
 }

@@ -93,7 +93,7 @@ hash_file() { sha256sum "$1" 2>/dev/null | cut -c -64; }
 receive() {
 	folder=$(mktemp -d /var/tmp/secgossip-install.XXXXXX) && head -c "$1" >"$folder/package" || return
 	[ "$(hash_file "$folder/package")" = "$2" ] && return
-	echo "the hash of the received file differs from the hash of the package"
+	echo "the received file does not match the package's checksum"
 	return 1
 }
 

@@ -75,7 +75,7 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 		return Result{}, err
 	}
 	if p.form == "tar" && before.isUnitLate {
-		h.ShowNote("/usr/local is a separate mount, so systemd may miss the unit at boot. On that host, run " +
+		h.ShowNote("/usr/local is a separate mount, so systemd may not find the unit at boot. On that host, run " +
 			"`cp /usr/local/lib/systemd/system/secgossip.service /etc/systemd/system/`")
 	}
 	result.IsAgentStopped = before.identity.Node != "" && before.state == ""
@@ -92,8 +92,8 @@ func (h Host) updateProgram(
 	switch {
 	case before.localHash != "" && !p.hasProgram(before.localHash):
 		return Result{}, problem.New(
-			errors.New("/usr/local/bin/secgossip is another program, and would run instead of the package's program"),
-			"nothing was changed there; remove that file, and repeat the command")
+			errors.New("/usr/local/bin/secgossip differs from the packaged binary and would override it"),
+			"nothing was changed there; remove that file and run the command again")
 	case isInstalled && (before.state == "" || p.hasProgram(before.runningHash) && !before.hasJob):
 		if before.state != stateManual { // a repeated line must not pass an agent that has failed the check
 			err = h.awaitAgent(ctx, p, facts{state: before.state}, startTimeout+timeout)
@@ -104,7 +104,7 @@ func (h Host) updateProgram(
 	case compareVersions(before.version, p.version) > 0 && !canDowngrade:
 		return Result{}, problem.New(
 			fmt.Errorf("the host has version %.64q, which is newer than %s", before.version, p.version),
-			"nothing was changed there; to downgrade, name the file {} instead of its folder", p.path)
+			"nothing was changed there; to downgrade, specify the file {} instead of its folder", p.path)
 	case compareVersions(result.From, p.version) > 0:
 		result.Outcome = Downgraded
 	}
@@ -153,7 +153,7 @@ func (h Host) awaitAgent(ctx context.Context, p contents, before facts, limit ti
 		if isFinal || time.Now().After(deadline) || !retry.Sleep(ctx, pollInterval) {
 			return err
 		}
-		h.ShowProgress("waiting for the agent and its members", false)
+		h.ShowProgress("waiting for the agent to rejoin the cluster", false)
 	}
 }
 
@@ -162,32 +162,32 @@ func (h Host) awaitAgent(ctx context.Context, p contents, before facts, limit ti
 func checkHost(p contents, before, after facts) (isFinal bool, err error) {
 	switch missing := listMissingMembers(before, after); {
 	case !p.hasProgram(after.installedHash) || after.version == "":
-		return true, problem.New(errors.New("the package's program is missing or does not run after the installation"),
-			"check the processor of the host, and the package")
+		return true, problem.New(errors.New("the package was installed, but its binary is missing or does not run"),
+			"check that the package is intact and matches the host's CPU architecture")
 	case before.state == "":
 		return true, nil
 	case after.runningHash != "" && !p.hasProgram(after.runningHash):
 		return !after.hasJob, problem.New(
-			fmt.Errorf("version %s is installed, but an older agent keeps running from %.200q",
+			fmt.Errorf("version %s is installed, but an older agent is still running from %.200q",
 				p.version, after.runningPath),
-			"restart that agent with the installed program, and repeat the command. "+
-				"For the service, check {}, and run {}",
+			"restart that agent with the installed binary, then run the command again. "+
+				"If it runs as a service, check {} and run {}",
 			problem.OnOther("systemctl cat secgossip"), problem.OnOther("systemctl restart secgossip"))
 	case after.runningHash == "" || after.hasJob || len(after.members) == 0:
-		return false, problem.New(fmt.Errorf("version %s is installed, but its agent does not answer", p.version),
-			"{} on that host shows the cause. To go back, install the file of the former package",
+		return false, problem.New(fmt.Errorf("version %s is installed, but the agent is not responding", p.version),
+			"to see why, run {} on that host. To roll back, install the previous package file",
 			problem.OnOther("journalctl -u secgossip"))
 	case len(missing) > 0:
-		return false, newMembersError(p, fmt.Sprintf("does not meet %.64q", missing[:min(len(missing), 10)]))
+		return false, newMembersError(p, fmt.Sprintf("cannot reach %.64q", missing[:min(len(missing), 10)]))
 	case after.isAlone() && !before.isAlone():
-		return false, newMembersError(p, "meets no member")
+		return false, newMembersError(p, "cannot reach any other host")
 	}
 	return true, nil
 }
 
 func newMembersError(p contents, fact string) error {
-	return problem.New(fmt.Errorf("%w: version %s runs, but %s", session.ErrNotReached, p.version, fact),
-		"run {} on that host before you upgrade further hosts", problem.OnOther("secgossip doctor"))
+	return problem.New(fmt.Errorf("%w: version %s is running, but %s", session.ErrNotReached, p.version, fact),
+		"run {} on that host before you upgrade any more hosts", problem.OnOther("secgossip doctor"))
 }
 
 // listMissingMembers returns the members that were alive before, and that neither are alive nor have left since.

@@ -60,7 +60,7 @@ func FindPackages(path string) (Packages, error) {
 	}
 	if len(files) == 0 {
 		return Packages{}, fmt.Errorf(
-			"%q has no package: want a file secgossip_VERSION_linux_ARCH.deb, .rpm or .tar.gz", path)
+			"no package found at %q: expected a file named secgossip_VERSION_linux_ARCH.deb, .rpm or .tar.gz", path)
 	}
 	newest := slices.MaxFunc(files, func(a, b packageFile) int { return compareVersions(a.version, b.version) })
 	isOlder := func(f packageFile) bool { return f.version != newest.version }
@@ -86,7 +86,7 @@ func (p Packages) choose(host facts) (packageFile, error) {
 		forms = []string{"tar"} // the package manager refuses the kernel's architecture, but the static program runs
 	}
 	if host.system != "Linux" {
-		return packageFile{}, fmt.Errorf("the system is %.40q, and the packages need Linux", host.system)
+		return packageFile{}, fmt.Errorf("the host runs %.40q, but the packages require Linux", host.system)
 	}
 	for _, form := range forms {
 		for _, file := range p.files {
@@ -96,9 +96,10 @@ func (p Packages) choose(host facts) (packageFile, error) {
 		}
 	}
 	return packageFile{}, problem.New(
-		fmt.Errorf("the host needs version %s for %.40q as %.40s, and that package is missing",
+		fmt.Errorf("cannot find the package that the host needs: version %s for %.40q, in %.40s format",
 			p.files[0].version, architecture, strings.Join(forms, " or ")),
-		"nothing was changed there; name a folder or file with that package. A host keeps the form that it has")
+		"nothing was changed there; specify that package or a folder that contains it. "+
+			"An existing installation keeps its package format")
 }
 
 // contents is a package in memory.
@@ -143,7 +144,7 @@ func hashProgram(data []byte) (string, error) {
 	for archive := tar.NewReader(unpacked); ; {
 		header, err := archive.Next()
 		if err == io.EOF {
-			return "", errors.New("it has no program")
+			return "", errors.New("it does not contain the secgossip binary")
 		} else if err != nil {
 			return "", err
 		}

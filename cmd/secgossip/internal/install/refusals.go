@@ -13,7 +13,7 @@ import (
 )
 
 // ErrPolicy is returned if the administrator or the distribution of a host forbids the package. The host is unchanged.
-var ErrPolicy = errors.New("the host's policy refuses the package")
+var ErrPolicy = errors.New("the host's policy blocks the package")
 
 // Identity names a node of a cluster. The zero value stands for no node.
 type Identity struct {
@@ -42,16 +42,16 @@ func (f facts) checkIdentity(want Identity) error {
 	case want == Identity{}:
 		return nil
 	case f.identity.Node == "":
-		return problem.New(fmt.Errorf("%w: the host is no member", session.ErrUsage),
-			"nothing was changed there; check the login. A new host needs {}",
+		return problem.New(fmt.Errorf("%w: the host is not in a cluster", session.ErrUsage),
+			"nothing was changed there; check the ssh login. To install on a new host, run {}",
 			problem.Here("secgossip install PACKAGES --via HOST"))
 	case f.identity.Cluster != want.Cluster:
 		return problem.New(fmt.Errorf("%w: the host belongs to another cluster", session.ErrUsage),
-			"nothing was changed there; check the login, and that --home names the right cluster")
+			"nothing was changed there; check the ssh login, and that --home points to the right cluster")
 	case f.identity.Node != want.Node:
 		return problem.New(
-			fmt.Errorf("%w: the host is the node %.64q, and not %s", session.ErrUsage, f.identity.Node, want.Node),
-			"nothing was changed there; check the name and the login")
+			fmt.Errorf("%w: the host is enrolled as %.64q, not %s", session.ErrUsage, f.identity.Node, want.Node),
+			"nothing was changed there; check the host name and the ssh login")
 	}
 	return nil
 }
@@ -61,9 +61,9 @@ func (f facts) checkRestart() error {
 	if f.startObstacle == "" || f.state == stateManual {
 		return nil
 	}
-	return problem.New(errors.New("the installation would restart the agent, which has a mistake in its settings"),
-		"nothing was changed there. Its agent reports {}. Correct that file, and repeat the command. "+
-			"Or run {} on that host, and repeat the command to install without a start",
+	return problem.New(errors.New("installing would restart the agent, but its settings contain an error"),
+		"nothing was changed there. The agent reports {}. Correct that file and run the command again. "+
+			"To install without starting the agent, first run {} on that host",
 		fmt.Sprintf("%.500q", f.startObstacle), problem.OnOther("systemctl stop secgossip"))
 }
 
@@ -89,7 +89,7 @@ func (f facts) checkCanInstall(p packageFile) error {
 
 // newSignatureError returns the error for a host whose rpm has refused the unsigned package.
 func (f facts) newSignatureError(p packageFile) error {
-	err := fmt.Errorf("%w, because its rpm demands a signature", ErrPolicy)
+	err := fmt.Errorf("%w, because rpm requires a signature", ErrPolicy)
 	if f.form == "" {
 		return problem.New(err, "nothing was changed there; {}", p.suggestArchive())
 	}

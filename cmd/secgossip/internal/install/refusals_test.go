@@ -72,7 +72,7 @@ func TestInstallMakesNoHostWorse(t *testing.T) {
 func TestHostMustBeTheNodeOfItsLine(t *testing.T) {
 	line := Identity{"web-1", pki.ClusterID{1}}
 	for host, want := range map[Identity]string{
-		line: "<nil>", {}: "no member", {"web-1", pki.ClusterID{2}}: "another cluster", {"db-1", line.Cluster}: "and not web-1",
+		line: "<nil>", {}: "not in a cluster", {"web-1", pki.ClusterID{2}}: "another cluster", {"db-1", line.Cluster}: `"db-1", not web-1`,
 	} {
 		if err := (facts{identity: host}).checkIdentity(line); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v: got %v, want %q", host, err, want)

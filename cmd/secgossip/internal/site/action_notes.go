@@ -43,13 +43,13 @@ func (c comparison) describeSharedRights(starter, other handler.Spec) (notes []s
 	for name, line := range starter.Settings.Actions {
 		user := starter.AgentActions.WithUser[name].User
 		if user != "" && isSameUser(user, cmp.Or(other.Settings.User, defaults.User, findDefaultUser())) {
-			notes = append(notes, fmt.Sprintf("the action %q shares the user %q with the handler %q; "+
-				"check that the action uses no file that this handler can write", name, user, c.titleOf(other)))
+			notes = append(notes, fmt.Sprintf("action %q runs as the same user (%q) as handler %q; "+
+				"make sure the action does not use any file this handler can write to", name, user, c.titleOf(other)))
 		}
 		for _, path := range slices.Concat(defaults.Writable, other.Settings.Writable) {
 			if mentionsPath(line, path) {
-				notes = append(notes, fmt.Sprintf("the action %q mentions %q, which a handler can write; "+
-					"check that no file there can make the action run a program", name, path))
+				notes = append(notes, fmt.Sprintf("action %q refers to %q, which a handler can write to; "+
+					"make sure no file there can cause the action to run a program", name, path))
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func (c comparison) describeMisleadingUser(spec handler.Spec) (notes []string) {
 	for name := range spec.Settings.Actions {
 		user := spec.AgentActions.WithUser[name].User
 		if !isSameUser(spec.Settings.User, cmp.Or(user, strconv.Itoa(os.Geteuid()))) {
-			notes = append(notes, fmt.Sprintf("the user %q of the handler %q does not apply to its action %q, "+
+			notes = append(notes, fmt.Sprintf("user %q is set for handler %q but does not apply to its action %q, "+
 				"which runs as %s; set `user` in the action", spec.Settings.User, c.titleOf(spec), name,
 				cmp.Or(user, "the agent's user, usually root")))
 		}
@@ -122,7 +122,7 @@ func (c comparison) describeFreedScripts() (notes []string) {
 		name, isOfFolder := strings.CutPrefix(spec.Name, folderHandlers+"/")
 		if isOfFolder && settings.MentionsProgram(commands, folderHandlers, name) {
 			notes = append(notes, fmt.Sprintf("%q becomes a handler again, because no action runs it any more; "+
-				"if you do not intend that, remove the file and apply with --prune", spec.Name))
+				"if that is not intended, remove the file and apply with --prune", spec.Name))
 		}
 	}
 	return notes

@@ -90,7 +90,7 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 	}
 	lock, err := lockOf(folder).Lock()
 	if err != nil {
-		return Report{}, problem.New(fmt.Errorf("another apply is changing %s", folder), "repeat the command later")
+		return Report{}, problem.New(fmt.Errorf("another apply is changing %s", folder), "run the command again later")
 	}
 	defer lock.Close()
 	s := staging{home: folder, rename: os.Rename}
@@ -104,7 +104,7 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 	report, err := s.applyOrder(order, agent)
 	if isInterrupted {
 		report.IsInterrupted = true
-		report.Notes = append(report.Notes, "an apply was interrupted; the next apply, start or reload undoes it")
+		report.Notes = append(report.Notes, "an apply was interrupted; the next apply, start or reload rolls it back")
 	}
 	if _, isOfDisk := errors.AsType[*os.PathError](err); isOfDisk && problem.FixOf(err) == nil {
 		inHome := &os.PathError{Path: s.pathOf(""), Err: err} // the fix must name a folder that still exists
@@ -129,7 +129,7 @@ func (s staging) applyOrder(order Order, agent Agent) (Report, error) {
 		report.IsAgentSilent = err != nil
 	}
 	if report.IsAgentSilent {
-		report.Notes = append(report.Notes, "its agent does not answer, so new settings need "+
+		report.Notes = append(report.Notes, "the agent is not responding; to load new settings, run "+
 			"`systemctl restart secgossip` on that host")
 	}
 	c := &comparison{home: s.home, changes: changes}

@@ -47,13 +47,13 @@ func (s staging) commitSettings(order Order, staged []change, report *Report) er
 	if len(programs) == 0 {
 		return nil
 	}
-	text := "the agent does not answer, so the host has only the new settings and signers"
+	text := "the agent is not responding, so only the settings and signers were updated"
 	if len(report.LostSigners) > 0 { // the laptop receives no report with an error
 		text += "; these handlers lose their signers: " + strings.Join(report.LostSigners, ", ")
 	}
-	text += "; these programs remain to copy or remove: " + strings.Join(programs, ", ")
+	text += "; these programs still need to be copied or removed: " + strings.Join(programs, ", ")
 	return problem.New(errors.New(text),
-		"run {} on that host, and repeat the command", problem.OnOther("systemctl restart secgossip"))
+		"run {} on that host, then run this command again", problem.OnOther("systemctl restart secgossip"))
 }
 
 func doNothing() error { return nil }
@@ -80,17 +80,17 @@ func (s staging) commitOrRestore(changes []change, reload, verify func() error, 
 // restoreAfter restores the former files, and returns cause with a hint about the state of the host.
 func (s staging) restoreAfter(cause error, copies string, reload func() error) error {
 	if err := s.undoChanges(); err != nil {
-		return problem.New(fmt.Errorf("%w; the former files are not restored: %w", cause, err),
-			"fix that, and repeat the command. The next start or reload of the agent also restores the files")
+		return problem.New(fmt.Errorf("%w; cannot restore the previous files: %w", cause, err),
+			"fix the problem and run the command again. Starting or reloading the agent also restores the files")
 	}
 	if copies != "" {
 		_ = os.RemoveAll(copies) // a further copy does no harm
 	}
 	if err := reload(); err != nil {
-		return problem.New(cause, "the former files are restored, but the agent has not reloaded them; "+
-			"{} shows the cause", problem.Here("secgossip doctor"))
+		return problem.New(cause, "the previous files were restored, but the agent did not reload them; "+
+			"to see why, run {}", problem.Here("secgossip doctor"))
 	}
-	return problem.New(cause, "the host has its former files; fix that, and repeat the command")
+	return problem.New(cause, "the host kept its previous files; fix the problem and run the command again")
 }
 
 // keepCopies links the foreign files that the changes replace into a new folder. It returns that folder, or "".

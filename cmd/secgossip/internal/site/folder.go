@@ -52,12 +52,12 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	skip := func(name, why string) { notes = append(notes, fmt.Sprintf("%q is not copied, because %s", name, why)) }
+	skip := func(name, why string) { notes = append(notes, fmt.Sprintf("skipped %q because %s", name, why)) }
 	size, hasFolder := 0, false
 	for _, folder := range top {
 		if !slices.Contains(folders, folder.Name()) {
 			if !settings.IsIgnoredName(folder.Name()) {
-				skip(folder.Name(), "it is none of "+folderList)
+				skip(folder.Name(), "it is not a "+folderList)
 			}
 			continue
 		}
@@ -87,12 +87,12 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 		}
 	}
 	if !hasFolder {
-		return nil, nil, fmt.Errorf("%q has none of %s; name the folder above them", root, folderList)
+		return nil, nil, fmt.Errorf("%q has no %s; specify the folder that contains them", root, folderList)
 	}
 	return files, append(notes, listFileNotes(files)...), checkFiles(files)
 }
 
-const folderList = "the folders handlers, config.d and signers"
+const folderList = "handlers, config.d or signers folder"
 
 // readEntry returns the content of a file, or the reason to skip the entry. It cuts a file that exceeds the limit.
 func readEntry(path string) (content []byte, reason string, err error) {
@@ -121,20 +121,20 @@ func readEntry(path string) (content []byte, reason string, err error) {
 // checkFiles returns an error for each file that a host must not store. The laptop and the host both call it.
 func checkFiles(files []File) error {
 	if len(files) > maxFiles {
-		return fmt.Errorf("the folder has %d files, and the limit is %d", len(files), maxFiles)
+		return fmt.Errorf("the folder has %d files, but the limit is %d", len(files), maxFiles)
 	}
 	var problems []error
 	size, isTaken := 0, make(map[string]bool)
 	for _, f := range files {
 		size += len(f.Content)
 		if size > maxTotalSize {
-			return fmt.Errorf("with %.200q, the files exceed the limit of %d MiB; "+
-				"install a large program by other means, and name it in config.d", f.Name, maxTotalSize>>20)
+			return fmt.Errorf("%.200q brings the total size over the limit of %d MiB; "+
+				"install large programs separately and refer to them in config.d", f.Name, maxTotalSize>>20)
 		}
 		if flaw := f.findFlaw(); flaw != "" {
 			problems = append(problems, fmt.Errorf("%.200q %s", f.Name, flaw))
 		} else if isTaken[f.Name] {
-			problems = append(problems, fmt.Errorf("%q occurs twice", f.Name))
+			problems = append(problems, fmt.Errorf("%q appears twice", f.Name))
 		}
 		isTaken[f.Name] = true
 	}
@@ -149,16 +149,16 @@ func (f File) findFlaw() string {
 	switch lineEnd := bytes.IndexByte(f.Content, '\r'); {
 	case !slices.Contains(folders, folder) || name == "" || strings.ContainsAny(name, `/\`) ||
 		settings.IsIgnoredName(name) || term.SafeText(name) != name:
-		return "has a name that a host does not accept; rename it"
+		return "has a name that is not allowed on hosts; rename it"
 	case isGenerated(f.Name):
-		return "has the name of settings that secgossip writes for one host; remove or rename it"
+		return "has a name reserved for the per-host settings that secgossip writes; remove or rename it"
 	case isScript && len(f.Content) == 0:
-		return "is empty, and would not run; remove it, or write the program"
+		return "is empty and would not run; remove it or add the missing code"
 	case isScript && lineEnd >= 0:
-		return fmt.Sprintf("has Windows line ends, first in line %d; save it with Unix line ends (LF)",
+		return fmt.Sprintf("has Windows line endings, starting at line %d; save it with Unix line endings (LF)",
 			1+bytes.Count(f.Content[:lineEnd], []byte("\n")))
 	case folder == folderSigners && bytes.Contains(f.Content, []byte("PRIVATE KEY-----")):
-		return "holds a private key; replace it with the output of `secgossip pki signer`"
+		return "contains a private key; replace it with the output of `secgossip pki signer`"
 	}
 	return ""
 }

@@ -64,10 +64,10 @@ func TestFolderFollowsLinksAndNamesEachSkippedFile(t *testing.T) {
 
 func TestFolderIsRefusedWithTheCause(t *testing.T) {
 	for _, c := range []struct{ name, content, want string }{
-		{"greet", script, "name the folder above"},
-		{"handlers/greet", "#!/bin/sh\r\ncat\r\n", "Windows line ends, first in line 1"},
-		{"handlers/greet", "cat\ncat\r\n", "Windows line ends, first in line 2"},
-		{"handlers/lib.sh", "a=1\r\n", "Windows line ends"},
+		{"greet", script, "specify the folder that contains"},
+		{"handlers/greet", "#!/bin/sh\r\ncat\r\n", "Windows line endings, starting at line 1"},
+		{"handlers/greet", "cat\ncat\r\n", "Windows line endings, starting at line 2"},
+		{"handlers/lib.sh", "a=1\r\n", "Windows line endings"},
 		{"handlers/greet", "", "is empty"},
 		{"handlers/large", strings.Repeat("a", maxTotalSize+1), "limit of 16 MiB"},
 		{"config.d/00-setup.yaml", "", "secgossip writes"},

@@ -69,7 +69,7 @@ func ReadHosts(name string, checkLogin func(string) error) (HostsFile, error) {
 		return HostsFile{}, err
 	}
 	if len(content) > maxHostsSize {
-		return HostsFile{}, fmt.Errorf("%s: a file of hosts has at most %d MiB", name, maxHostsSize>>20)
+		return HostsFile{}, fmt.Errorf("%s: a host list cannot exceed %d MiB", name, maxHostsSize>>20)
 	}
 	return parseHostsFile(name, content, checkLogin)
 }
@@ -85,12 +85,12 @@ func parseHostsFile(name string, content []byte, checkLogin func(string) error) 
 		switch words := splitLine(line); {
 		case len(words) == 0:
 		case len(words) == 1:
-			err = errors.New("want NAME LOGIN FOLDER..., as in: web-1 root@203.0.113.7 all")
+			err = errors.New("expected NAME LOGIN FOLDER..., as in: web-1 root@203.0.113.7 all")
 		case words[1] == noLogin:
 			err = f.addPattern(words[0])
 		case checkLogin(words[1]) != nil:
-			err = fmt.Errorf("%.80q is no login; want [USER@]HOST, [USER@]HOST:PORT or an alias from ~/.ssh/config",
-				words[1])
+			err = fmt.Errorf("%.80q is not a valid ssh login; "+
+				"expected [USER@]HOST, [USER@]HOST:PORT or an alias from ~/.ssh/config", words[1])
 		default:
 			err = f.addHost(place, filepath.Dir(name), words)
 		}
@@ -134,11 +134,11 @@ func (f *HostsFile) addHost(place, base string, words []string) error {
 	}
 	h := Host{Place: place, Node: node, Key: strings.ToLower(key), Login: words[1]}
 	if hasKey && !keyPattern().MatchString(h.Key) {
-		return fmt.Errorf("%.80q is no key; want 8 to 64 hexadecimal digits", key)
+		return fmt.Errorf("%.80q is not a valid key; expected 8 to 64 hexadecimal digits", key)
 	}
 	for _, earlier := range f.Hosts {
 		if earlier.Login == h.Login {
-			return fmt.Errorf("%s already has the login %s", earlier.Node, h.Login)
+			return fmt.Errorf("%s already uses the ssh login %s", earlier.Node, h.Login)
 		}
 	}
 	for _, folder := range words[2:] {
@@ -153,7 +153,7 @@ func (f *HostsFile) addHost(place, base string, words []string) error {
 
 func (f HostsFile) checkNewName(name string) error {
 	if f.HasLogin(name) || slices.Contains(f.patterns, name) {
-		return fmt.Errorf("an earlier line has the name %.80q", name)
+		return fmt.Errorf("%.80q is already listed on an earlier line", name)
 	}
 	return nil
 }

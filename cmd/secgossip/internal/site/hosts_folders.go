@@ -18,7 +18,7 @@ func (f HostsFile) ReadFolders() (_ Contents, notes []string, _ error) {
 			}
 			files, folderNotes, err := ReadFolder(folder)
 			if err != nil {
-				return nil, nil, fmt.Errorf("%s: the folder %q: %w", h.Place, folder, err)
+				return nil, nil, fmt.Errorf("%s: folder %q: %w", h.Place, folder, err)
 			}
 			contents[folder] = files
 			for _, note := range folderNotes {
@@ -42,7 +42,7 @@ func (c Contents) ListFiles(h Host) (files []File) {
 
 func (c Contents) checkHost(h Host) error {
 	if len(h.Folders) == 0 { // --prune would remove all files
-		return fmt.Errorf("%s has no folder; want NAME LOGIN FOLDER", h.Node)
+		return fmt.Errorf("no folder is listed for %s; expected NAME LOGIN FOLDER", h.Node)
 	}
 	folderOf := make(map[string]string)
 	for _, folder := range h.Folders {

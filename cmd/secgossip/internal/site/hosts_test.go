@@ -50,17 +50,17 @@ func TestMistakeInAFileOfHostsNamesItsLine(t *testing.T) {
 	root := t.TempDir()
 	writeFiles(t, root, "all/handlers/greet", script, "web/handlers/greet", script)
 	for line, want := range map[string]string{
-		"a y all":     `an earlier line has the name "a"`,
-		"a -":         `an earlier line has the name "a"`,
-		"b x all":     "a already has the login x",
-		"b":           "want NAME LOGIN",
-		"b -v all":    `"-v" is no login`,
+		"a y all":     `"a" is already listed on an earlier line`,
+		"a -":         `"a" is already listed on an earlier line`,
+		"b x all":     "a already uses the ssh login x",
+		"b":           "expected NAME LOGIN",
+		"b -v all":    `"-v" is not a valid ssh login`,
 		"b* y all":    `"b*": a name may hold only`,
 		"[ -":         `"[": syntax error`,
-		"b= y all":    `"" is no key`,
+		"b= y all":    `"" is not a valid key`,
 		"b y \xff":    "not UTF-8",
-		"b y":         "b has no folder",
-		"b y wbe":     "the folder",
+		"b y":         "no folder is listed for b",
+		"b y wbe":     `folder "`,
 		"b y all web": `b would get "handlers/greet" from both`,
 	} {
 		writeFiles(t, root, "hosts", "a x all\n"+line)

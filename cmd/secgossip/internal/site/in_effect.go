@@ -28,8 +28,8 @@ func (c comparison) describeAgentState(state AgentState, isDryRun bool) (notes [
 	for _, name := range slices.Sorted(maps.Keys(tags)) {
 		awaitsReload := isDryRun && hasSameTag(state.Tags, c.former.settings.Tags, name)
 		if !hasSameTag(state.Tags, tags, name) && !awaitsReload {
-			notes = append(notes, fmt.Sprintf("the tag %q of the files is not in effect. If `secgossip tags` has "+
-				"overridden it, %s", name, c.suggestTagCommand(state, name, tags[name])))
+			notes = append(notes, fmt.Sprintf("tag %q from the settings files is not in effect. "+
+				"If it was overridden with `secgossip tags`, %s", name, c.suggestTagCommand(state, name, tags[name])))
 		}
 	}
 	return notes
@@ -51,7 +51,7 @@ func (c comparison) suggestTagCommand(state AgentState, name, value string) prob
 	agent := state.Node + "@" + address.String()
 	command := problem.Here("secgossip tags --rpc-addr {1} --set {2}={3}", agent, name, value)
 	if address.Addr().IsLoopback() {
-		return problem.Do("run {} with a client on that host", command)
+		return problem.Do("run {} on that host, using client credentials", command)
 	}
 	return problem.Do("run {}", command)
 }

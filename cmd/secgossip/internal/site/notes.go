@@ -25,7 +25,7 @@ func listFileNotes(files []File) (notes []string) {
 	for _, f := range files {
 		if privateKeyPattern().Match(f.Content) {
 			notes = append(notes,
-				fmt.Sprintf("%q holds a private key, and every user of the hosts can read that file", f.Name))
+				fmt.Sprintf("%q contains a private key that every user on the hosts can read", f.Name))
 		}
 		if path.Dir(f.Name) == folderSettings && !settings.IsSettingsFile(path.Base(f.Name)) {
 			notes = append(notes,
@@ -33,7 +33,7 @@ func listFileNotes(files []File) (notes []string) {
 		}
 		for _, name := range f.readOutline().Unfiltered {
 			notes = append(notes, fmt.Sprintf("the handler %q in %q runs for every event, query and key rotation; "+
-				"add on: %q, or on: \"*\" if you intend that", name, f.Name, "user:"+name))
+				"to restrict it, add on: %q. If this is intended, add on: \"*\"", name, f.Name, "user:"+name))
 		}
 		if f.isLibrary(files) {
 			notes = append(notes, fmt.Sprintf("no handler can read %q, because the sandbox hides the agent's home; "+
@@ -84,7 +84,7 @@ func (c Contents) describeUnevenSigners(hosts []Host) (notes []string) {
 	for _, work := range slices.Sorted(maps.Keys(protectedOn)) {
 		if open := openOn[work]; len(open) > 0 {
 			notes = append(notes, fmt.Sprintf(
-				"%q has signers on %s, but none on %s; keep a handler and its entry in one folder",
+				"%q has signers on %s, but none on %s; keep a handler and its settings in the same folder",
 				work, protectedOn[work][0], strings.Join(open, ", ")))
 		}
 	}

@@ -11,8 +11,8 @@ import (
 func TestDoubtfulFileGetsANote(t *testing.T) {
 	key := "-----BEGIN PRIVATE KEY-----\n  " + strings.Repeat("A", 64) + "\n  -----END PRIVATE KEY-----\n"
 	for _, c := range []struct{ name, content, want string }{
-		{"handlers/a", script + "key='" + key + "'", "holds a private key"},
-		{"config.d/a.json", fmt.Sprintf("%q", key), "holds a private key"},
+		{"handlers/a", script + "key='" + key + "'", "contains a private key"},
+		{"config.d/a.json", fmt.Sprintf("%q", key), "contains a private key"},
 		{"handlers/a", script + "sed '/-----BEGIN PRIVATE KEY-----/,/-----END PRIVATE KEY-----/d'", ""},
 		{"config.d/wipe.conf", "{}", "agents ignore"},
 		{"config.d/wipe.YML", "{}", ""},

@@ -51,7 +51,7 @@ func (c Contents) CheckOverrides(hosts []Host) (notes []string, _ error) {
 			second := c.findFolder(h, o.later)
 			isContested := first != second && c.requestsAction(first, o.Action) && c.requestsAction(second, o.Action)
 			if o.IsMapping || isContested {
-				return nil, fmt.Errorf("%s would get two actions with the name %q, from %q and %q; rename one action",
+				return nil, fmt.Errorf("%s would get two actions named %q, from %q and %q; rename one of them",
 					h.Label(), o.Action, filepath.Join(first, o.earlier), filepath.Join(second, o.later))
 			}
 			if note := o.formatNote(); !slices.Contains(notes, note) { // many hosts have the same folders

@@ -11,10 +11,10 @@ func TestNoFileOverridesAnotherSilently(t *testing.T) {
 	const db = "{actions: {restart: echo postgres}, handlers: [{name: db, actions: restart}]}"
 	const together, apart = "a x web db\nb y db web", "a x web\nb y db"
 	for _, c := range []struct{ name, hosts, web, db, wantError, wantNote string }{
-		{"two commands", together, web, db, `two actions with the name "restart"`, ""},
+		{"two commands", together, web, db, `two actions named "restart"`, ""},
 		{"host not selected", "a x web\nb y db\nc z web db", web, db, "", ""},
 		{"request in another file", together, "actions: {other: a}", strings.ReplaceAll(db, "restart", "other"),
-			`two actions with the name "other"`, ""},
+			`two actions named "other"`, ""},
 		{"mapping", together, web, "actions: {restart: {user: a, run: b}}", "two actions", ""},
 		{"uneven signers", apart, "actions: {a: {on: user:a, signers: /k}}", "actions: {b: {on: user:a}}",
 			"", `"user:a" has signers on a`},

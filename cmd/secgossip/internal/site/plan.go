@@ -135,7 +135,7 @@ func planFile(home string, f File) (_ change, isNeeded bool, _ error) {
 		return c, true, nil
 	}
 	if info.IsDir() {
-		return c, false, fmt.Errorf("%q is a folder; move it away", target)
+		return c, false, fmt.Errorf("%q is a folder; move it out of the way", target)
 	}
 	owner, _, hasOwner := disk.Owner(info)
 	return c, sum != c.Sum || info.Mode() != c.mode || hasOwner && owner != os.Geteuid(), nil

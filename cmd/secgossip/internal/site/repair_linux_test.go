@@ -82,7 +82,7 @@ func TestSilentAgentGetsOnlySettingsAndSigners(t *testing.T) {
 	expectMistake(t, home, Order{Prune: true}, silent, "without its signers")
 	order := Order{Prune: true, Files: append(filesOf("handlers/new", script, "signers/a", "1"), files...)}
 	_, err := Apply(homedir.Home(home), order, silent)
-	if want := "remove: handlers/old, handlers/new"; !strings.Contains(fmt.Sprint(err), want) || silent.reloads > 0 {
+	if want := "removed: handlers/old, handlers/new"; !strings.Contains(fmt.Sprint(err), want) || silent.reloads > 0 {
 		t.Errorf("got %v and %d reloads, want %q and none", err, silent.reloads, want)
 	}
 	expectTree(t, home+"/handlers", programs)

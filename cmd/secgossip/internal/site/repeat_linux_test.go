@@ -16,7 +16,7 @@ func TestApplySucceedsAfterAFailedRestore(t *testing.T) {
 	must(t, err)
 	must(t, s.stageFiles(changes))
 	err = s.crashAfter(1).commitOrRestore(changes, succeed, succeed, new(Report))
-	const want = "the former files are not restored"
+	const want = "cannot restore the previous files"
 	if !strings.Contains(fmt.Sprint(err), want) {
 		t.Fatalf("got %v, want %q", err, want)
 	}

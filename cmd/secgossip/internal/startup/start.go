@@ -64,7 +64,7 @@ func (a *AgentSetup) FirstSettings() (settings.InitialConfig, error) {
 	}
 	for _, path := range a.WritablePaths {
 		if !filepath.IsAbs(path) {
-			return first, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", session.ErrUsage, path)
+			return first, fmt.Errorf("%w: --handler-writable: %q must be an absolute path", session.ErrUsage, path)
 		}
 	}
 	return first, nil
@@ -83,7 +83,7 @@ func (a *AgentSetup) CheckStartable(home homedir.Home) error {
 		return nil
 	}
 	return problem.New(
-		fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", session.ErrUsage, home),
+		fmt.Errorf("%w: --start: this user cannot start a service for %s", session.ErrUsage, home),
 		"nothing was created. {}", startHint(isServiceInstalled(), isRoot))
 }
 
@@ -91,13 +91,14 @@ func (a *AgentSetup) CheckStartable(home homedir.Home) error {
 func startHint(isInstalled, isRoot bool) problem.Fix {
 	switch {
 	case !isInstalled:
-		return problem.Do("The package installs the service for {}; without it leave out --start, and run {}",
+		return problem.Do("To get the service for {}, install the package. Otherwise, omit --start and run {}",
 			homedir.InstalledHome, problem.Here("secgossip agent"))
 	case !isRoot:
-		return problem.Do("The service needs root: put `sudo` before secgossip, and leave out --home")
+		return problem.Do("Only root can start the service, so run secgossip with `sudo` and omit --home")
 	}
 	return problem.Do(
-		"The service uses {}: leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run {}",
+		"The service uses {}, so omit --home and unset SECGOSSIP_HOME. "+
+			"To use another home, omit --start and run {}",
 		homedir.InstalledHome, problem.Here("secgossip agent"))
 }
 
@@ -130,7 +131,7 @@ func (a *AgentSetup) createAllWritable() error {
 		}
 		// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
 		if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
-			return problem.New(fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err,
+			return problem.New(fmt.Errorf("this host is set up, but %q could not be created: %w: %s", path, err,
 				strings.TrimSpace(string(out))),
 				"create the folder, or correct handler-writable in config.yaml; then start the agent")
 		}
@@ -146,8 +147,8 @@ func runSystemctl(ctx context.Context, args ...string) error {
 	}
 	err = fmt.Errorf("this host is set up, but its agent did not start: %w", err)
 	return problem.New(errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
-		"{} shows the cause; then run: systemctl {} secgossip", problem.Here("journalctl -u secgossip"),
-		strings.Join(args, " "))
+		"to see why, run {}. After fixing the problem, run: systemctl {} secgossip",
+		problem.Here("journalctl -u secgossip"), strings.Join(args, " "))
 }
 
 // StartOrRestart is like PrepareAndStartService. If the home had an identity before, it also restarts a running
@@ -158,9 +159,9 @@ func (a *AgentSetup) StartOrRestart(ctx context.Context, home homedir.Home, isRe
 		if err := a.PrepareAndStartService(ctx); err != nil {
 			return "", err
 		}
-		return "Its agent has restarted.\n", runSystemctl(ctx, "restart")
+		return "Restarted the agent.\n", runSystemctl(ctx, "restart")
 	case isReplaced && home.LockedBy() != "":
-		return "Restart its agent, which still uses the old keys.\n", a.createAllWritable()
+		return "The agent is still using the old keys. Restart it.\n", a.createAllWritable()
 	}
 	return a.StartText(home), a.PrepareAndStartService(ctx)
 }
@@ -180,9 +181,9 @@ func (a *AgentSetup) RestartText() string {
 // StartText returns instructions for starting the agent, or a note that the agent already runs.
 func (a *AgentSetup) StartText(home homedir.Home) string {
 	if a.IsService {
-		return "Its agent runs, and starts at every boot.\n"
+		return "The agent is running and will start at every boot.\n"
 	}
-	return "Start its agent:\n  " + StartCommand(home) + "\n"
+	return "Start the agent:\n  " + StartCommand(home) + "\n"
 }
 
 // StartCommand returns the command that starts the agent of a home. It prefers the service, because an agent in
@@ -196,6 +197,6 @@ func StartCommand(home homedir.Home) string {
 
 // DescribeManualStart returns the advice for a host that has no service to start its agent.
 func DescribeManualStart(node pki.Name, result via.Result) string {
-	return fmt.Sprintf("%s is set up, and has no systemd service. Start or restart its agent there:\n  %s",
+	return fmt.Sprintf("%s is set up, but has no systemd service. Start or restart the agent on that host:\n  %s",
 		node, term.SafeText(result.StartCommand))
 }

@@ -25,7 +25,7 @@ func TestHintsNameTheServiceIfItIsInstalled(t *testing.T) {
 	if got, want := StartCommand(homedir.InstalledHome), "systemctl enable --now secgossip"; got != want {
 		t.Errorf("with the service: got %q, want %q", got, want)
 	}
-	if got := startHint(isServiceInstalled(), false).String(); !strings.Contains(got, "`sudo`") || strings.Contains(got, "leave out --start") {
+	if got := startHint(isServiceInstalled(), false).String(); !strings.Contains(got, "`sudo`") || strings.Contains(got, "omit --start") {
 		t.Errorf("for a user other than root: got %q, want sudo", got)
 	}
 }

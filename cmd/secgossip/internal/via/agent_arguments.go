@@ -28,9 +28,9 @@ func checkAgentReadsSettings(ctx context.Context, home homedir.Home, order site.
 	if isFolderRead(folder, arguments, workingDir) {
 		return nil
 	}
-	return problem.New(fmt.Errorf("the agent does not read %s, because its arguments name other settings", folder),
+	return problem.New(fmt.Errorf("the agent does not read %s, because its arguments point to other settings", folder),
 		"nothing was changed there; run {} on that host, add -config-dir {} to the agent's arguments, "+
-			"restart the agent, and repeat the command", problem.OnOther("mkdir -p {1}", folder), folder)
+			"restart the agent, then run the command again", problem.OnOther("mkdir -p {1}", folder), folder)
 }
 
 // readAgentArguments returns the command line of the running agent, or else of the stopped service. The result is empty

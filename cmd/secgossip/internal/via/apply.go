@@ -44,13 +44,13 @@ func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error)
 		return site.Report{}, err
 	}
 	if got.Applied == nil {
-		return site.Report{}, fmt.Errorf("%s has sent no result", l.Destination)
+		return site.Report{}, fmt.Errorf("%s returned no result", l.Destination)
 	}
 	return *got.Applied, nil
 }
 
 func (l Laptop) newTooOldError(feature string) error {
-	return problem.New(fmt.Errorf("the secgossip on %s is too old for %s", l.Destination, feature),
+	return problem.New(fmt.Errorf("secgossip on %s is too old for %s", l.Destination, feature),
 		"nothing was changed there; upgrade it with {}",
 		problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
 }
@@ -99,7 +99,7 @@ func (a localAgent) ListDegraded() (degraded map[string]string, err error) {
 func (a localAgent) Reload() ([]string, error) {
 	got, err := rpc.CallWithTimeout(a.ctx, reloadTimeout, a.session.Reload, new(secgossipv1.ReloadRequest))
 	if err != nil {
-		return nil, fmt.Errorf("the agent's reload: %s", rpc.ErrorText(a.session.ExplainCallError(err)))
+		return nil, fmt.Errorf("cannot reload the agent: %s", rpc.ErrorText(a.session.ExplainCallError(err)))
 	}
 	return got.GetRestart(), nil
 }

@@ -17,23 +17,29 @@ type sentText struct {
 	io.Closer
 }
 
-func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
+// newHomeAndMember returns a home, and the membership of the host web-2 in the same cluster.
+func newHomeAndMember(t *testing.T) (homedir.Home, homedir.Membership) {
+	t.Helper()
 	home := firstkeeper.Copy(t)
 	cluster, err := home.Cluster()
 	if err != nil {
 		t.Fatal(err)
 	}
-	member := homedir.Membership{Node: "web-2", Cluster: cluster}
+	return home, homedir.Membership{Node: "web-2", Cluster: cluster}
+}
+
+func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
+	home, member := newHomeAndMember(t)
 	for _, c := range []struct {
 		host      answer
 		want      string
 		getsFiles bool
 	}{
 		{answer{Membership: member}, "too old", false},
-		{answer{CanApply: true}, "no member", false},
+		{answer{CanApply: true}, "not in a cluster", false},
 		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2"}}, "another cluster", false},
-		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2", Cluster: cluster, IsEnded: true}}, "evicted", false},
-		{answer{CanApply: true, Membership: homedir.Membership{Node: "db-1", Cluster: cluster}}, "and not web-2", false},
+		{answer{CanApply: true, Membership: homedir.Membership{Node: "web-2", Cluster: member.Cluster, IsEnded: true}}, "evicted", false},
+		{answer{CanApply: true, Membership: homedir.Membership{Node: "db-1", Cluster: member.Cluster}}, `"db-1", not web-2`, false},
 		{answer{CanApply: true, Membership: member}, "no result", true},
 	} {
 		line, _ := json.Marshal(c.host)
@@ -47,12 +53,7 @@ func TestOnlyAValidMemberThatAnnouncesApplyGetsTheFiles(t *testing.T) {
 }
 
 func TestOnlyAHostThatAnnouncesThemGetsActionsWithUsers(t *testing.T) {
-	home := firstkeeper.Copy(t)
-	cluster, err := home.Cluster()
-	if err != nil {
-		t.Fatal(err)
-	}
-	member := homedir.Membership{Node: "web-2", Cluster: cluster}
+	home, member := newHomeAndMember(t)
 	file := site.File{Name: "config.d/a.yaml", Content: []byte("actions: {a: {user: root, run: id}}")}
 	for isNew, want := range map[bool]string{false: "too old for an action", true: "no result"} {
 		line, _ := json.Marshal(answer{CanApply: true, HasActionUsers: isNew, Membership: member})

@@ -57,9 +57,9 @@ func parseDestination(text string) (target, error) {
 	}
 	if t.host == "" || t.host[0] == '-' || rest[0] == '-' || strings.ContainsFunc(text, isOther) {
 		return target{}, problem.New(
-			fmt.Errorf("%w: --via %.80q: want [USER@]HOST, [USER@]HOST:PORT or [USER@][IPv6]:PORT",
+			fmt.Errorf("%w: --via %.80q: expected [USER@]HOST, [USER@]HOST:PORT or [USER@][IPv6]:PORT",
 				session.ErrUsage, text),
-			"name one host, except for install and apply. Put other options into the settings of ssh, ~/.ssh/config")
+			"specify a single host (only install and apply accept several). Put other ssh options in ~/.ssh/config")
 	}
 	return t, nil
 }

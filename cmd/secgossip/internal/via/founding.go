@@ -17,27 +17,27 @@ func CheckFounding(home homedir.Home, req homedir.InitRequest, destination strin
 	f := home.ReadFounding()
 	switch {
 	case f.Node == "" && home.IsLaptop():
-		return problem.New(fmt.Errorf("%s is %w: it has a cluster", home, homedir.ErrExists),
+		return problem.New(fmt.Errorf("%s is %w: it contains a cluster", home, homedir.ErrExists),
 			"{}. To correct the address of a host, run {}", lostKeeperHint(),
 			problem.Here("secgossip invite NAME --via HOST --advertise ADDRESS"))
 	case f.Node == "":
 		return home.CheckNew()
 	case f.Cluster != req.Cluster || f.Node != req.Node || f.Host != destination:
-		return problem.New(fmt.Errorf("%s is %w: it has begun to create another cluster", home, homedir.ErrExists),
-			"finish it with {}, or name another folder by --home",
+		return problem.New(fmt.Errorf("%s is %w: another cluster was partly created there", home, homedir.ErrExists),
+			"to finish creating that cluster, run {}. Otherwise, choose another folder with --home",
 			problem.Here("secgossip init --cluster {1} --node {2} --via {3}", f.Cluster, f.Node, f.Host))
 	case f.Life != req.Life && f.Life != 0: // an earlier version has not stored the lifetime
-		return problem.New(fmt.Errorf("%s is %w: its client has another lifetime", home, homedir.ErrExists),
-			"repeat the command with --life {}, or name another folder by --home", f.Life)
+		return problem.New(fmt.Errorf("%s is %w: its client has a different lifetime", home, homedir.ErrExists),
+			"run the command again with --life {}, or choose another folder with --home", f.Life)
 	}
 	return nil
 }
 
 // lostKeeperHint returns the steps after the first keeper was reinstalled. No step removes the root key.
 func lostKeeperHint() problem.Fix {
-	return problem.Do("nothing was changed, and the root key stays in this home. "+
-		"If the first keeper was reinstalled, make another member a keeper with {}. "+
-		"If it was the only host, or for a new cluster, name another folder by --home",
+	return problem.Do("nothing was changed, and the root key is still in this home. "+
+		"If the first keeper was reinstalled, promote another host with {}. "+
+		"If it was the only host, or you need a new cluster, choose another folder with --home",
 		problem.Here("secgossip invite NAME --role keeper --via HOST"))
 }
 
@@ -49,7 +49,7 @@ func (l Laptop) FoundCluster(
 	if l.Home.ReadFounding() == (homedir.Founding{}) {
 		if l.Membership.Node != "" {
 			return Result{}, problem.New(
-				fmt.Errorf("%w: %s belongs to a cluster already", session.ErrUsage, l.Destination), "{}", reuseHint())
+				fmt.Errorf("%w: %s already belongs to a cluster", session.ErrUsage, l.Destination), "{}", reuseHint())
 		}
 		if req.Passphrase, err = askNew(); err != nil {
 			return Result{}, err
@@ -64,7 +64,7 @@ func (l Laptop) FoundCluster(
 	if l.Membership.Node == "" {
 		if founding.HasKeeper {
 			return Result{}, problem.New(
-				fmt.Errorf("%w: %s no longer has the keys of the first keeper", session.ErrUsage, l.Destination),
+				fmt.Errorf("%w: %s no longer has the first keeper's keys", session.ErrUsage, l.Destination),
 				"{}", lostKeeperHint())
 		}
 		if err := l.Home.UseRoot(ask, func(root *pki.Authority) error {
@@ -88,6 +88,6 @@ func explainRootDate(err error) error {
 	if !session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired) {
 		return err
 	}
-	return problem.New(err, "if this machine's clock is wrong, set it. Otherwise a wrong clock has dated the "+
-		"root key. That key stays in this home, so begin again with another folder in --home")
+	return problem.New(err, "if this machine's clock is wrong, correct it. Otherwise, the clock was wrong when the "+
+		"root key was created. That key stays in this home, so start over with a different --home folder")
 }

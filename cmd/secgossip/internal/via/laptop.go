@@ -88,8 +88,8 @@ var errOtherCluster = errors.New("belongs to another cluster")
 
 // reuseHint returns the steps for a host that has the identity of another cluster.
 func reuseHint() problem.Fix {
-	return problem.Do("nothing was changed there; check the login, and that --home names the right cluster. "+
-		"To reuse the host, evict it from its cluster, and run {} on it as root. Then repeat the command",
+	return problem.Do("nothing was changed there; check the ssh login, and that --home points to the right cluster. "+
+		"To reuse the host, evict it from its cluster and run {} on it as root. Then run this command again",
 		wipeCommand())
 }
 
@@ -102,20 +102,21 @@ func wipeCommand() problem.Fix {
 // NewEvictedError returns the error for a host that has the identity of an evicted node.
 func (l Laptop) NewEvictedError() error {
 	node := term.SafeText(string(l.Membership.Node))
-	return problem.New(fmt.Errorf("%s is the evicted node %.64s", l.Destination, node),
-		"reinstall that host. If you still trust it, run {} on it as root instead. Then repeat the command",
+	return problem.New(fmt.Errorf("%s is the evicted host %.64s", l.Destination, node),
+		"reinstall that host. If you still trust it, run {} on it as root instead. Then run this command again",
 		wipeCommand())
 }
 
 // NewExpiredError returns the error for a host whose certificate expired too long ago for a renewal.
 func (l Laptop) NewExpiredError(node *pki.Credential) error {
-	first := problem.Do("if its agent still runs, check the clock of this machine. Otherwise the host needs new keys.")
+	first := problem.Do("if its agent is still running, check this machine's clock. " +
+		"Otherwise, the host needs new keys.")
 	if node.HasRole(pki.RoleKeeper) {
-		first = problem.Do("{} First evict this keeper with {}, and make that final with {}.", first,
+		first = problem.Do("{} First evict this keeper with {}, and finalize the eviction with {}.", first,
 			problem.Here("secgossip evict {1}", node.Name), problem.Here("secgossip evict {1} --via HOST", node.Name))
 	}
 	return problem.New(
-		fmt.Errorf("the certificate of %s expired on %s, too long ago for a renewal",
+		fmt.Errorf("the certificate for %s expired on %s, too long ago to be renewed",
 			term.SafeText(string(node.Name)), term.FormatDate(node.NotAfter)),
 		"{} Run {} on it as root. Then run this command again", first, wipeCommand())
 }
@@ -146,8 +147,8 @@ func (l Laptop) checkCluster() error {
 	case err != nil:
 		return err
 	case l.Membership.Node == "":
-		return problem.New(l.newWrongHostError(errors.New("is no member")),
-			"nothing was changed there; check the login, or add that host with {}",
+		return problem.New(l.newWrongHostError(errors.New("is not in a cluster")),
+			"nothing was changed there; check the ssh login, or add that host with {}",
 			problem.Here("secgossip invite NAME --via {1}", l.Destination))
 	case l.Membership.Cluster != cluster:
 		return l.newWrongHostError(errOtherCluster)
@@ -163,7 +164,7 @@ func (l Laptop) checkMember(name pki.Name) error {
 	case err != nil:
 		return err
 	case l.Membership.Node != name:
-		return l.newWrongHostError(fmt.Errorf("is the node %.64q, and not %s", l.Membership.Node, name))
+		return l.newWrongHostError(fmt.Errorf("is enrolled as %.64q, not %s", l.Membership.Node, name))
 	case l.Membership.IsEnded:
 		return l.NewEvictedError()
 	}
@@ -172,7 +173,7 @@ func (l Laptop) checkMember(name pki.Name) error {
 
 func (l Laptop) newWrongHostError(fact error) error {
 	return problem.New(fmt.Errorf("%w: %s %w", session.ErrUsage, l.Destination, fact),
-		"nothing was changed there; check the name, the login and --home")
+		"nothing was changed there; check the host name, the ssh login and --home")
 }
 
 // Promote makes the host a keeper, unless it is a keeper already.

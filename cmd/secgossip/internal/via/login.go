@@ -87,8 +87,8 @@ func logIn(ctx context.Context, login Login, command string, prompter *prompt.Pr
 	}
 	err = explainLogin(login.Destination, t, h.ssh.ProcessState.ExitCode())
 	if login.IsParallel && errors.Is(err, ErrNoLogin) {
-		return nil, problem.New(err, "{}. If ssh must ask for a password, a passphrase or a new host key, "+
-			"leave out --parallel", problem.FixOf(err))
+		return nil, problem.New(err, "{}. If ssh needs to prompt for a password, a passphrase or a new host key, "+
+			"omit --parallel", problem.FixOf(err))
 	}
 	return nil, err
 }
@@ -117,18 +117,19 @@ func explainLogin(destination string, t target, exitCode int) error {
 	switch exitCode {
 	case exitSSHFails, exitBySignal:
 		return problem.New(fmt.Errorf("%w to %s", ErrNoLogin, destination),
-			"nothing was changed on {}; make {} work, and repeat the command", t.host, t.formatLogin())
+			"nothing was changed on {}; make sure that {} works, then run the command again", t.host, t.formatLogin())
 	case exitNoProgram:
-		return fail("secgossip is not installed on "+destination, "run {}, and repeat the command", install)
+		return fail("secgossip is not installed on "+destination, "run {}, then run this command again", install)
 	case exitOldProgram:
-		return fail("secgossip on "+destination+" is too old for --via", "run {}, and repeat the command", install)
+		return fail("secgossip on "+destination+" is too old for --via",
+			"run {}, then run this command again", install)
 	case exitNoSudo:
-		return fail("the login "+destination+" is not root, and the host has no sudo",
+		return fail(destination+" is not a root login, and the host has no sudo",
 			"log in as root, or set up sudo there")
 	case exitSudoRefuses:
-		return fail("sudo on "+destination+" refuses the command",
-			"see its message above. Log in as root, or as a user that sudo allows")
+		return fail("sudo on "+destination+" refused the command",
+			"see its message above. Log in as root, or as a user with sudo rights")
 	}
-	return fail(fmt.Sprintf("the login %s has ended with code %d, and has not run the command", destination, exitCode),
+	return fail(fmt.Sprintf("ssh to %s exited with code %d without running the command", destination, exitCode),
 		"see the host's message above, or try {}", t.formatLogin())
 }

@@ -91,11 +91,11 @@ func TestFailedLoginNamesItsCause(t *testing.T) {
 		"is not installed":    {"sudo": "exit 1"},
 		"is too old":          {"sudo": sudo, "secgossip": "exit 2"},
 		"has no sudo":         {"secgossip": ""},
-		"refuses the command": {"sudo": "exit 1", "secgossip": ""},
-		"password of dana, and standard input is no terminal": {
+		"refused the command": {"sudo": "exit 1", "secgossip": ""},
+		"password for dana, but standard input is not a terminal": {
 			"sudo": `printf '[secgossip sudo dana]' >&2; read -r password`, "secgossip": "",
 		},
-		`"\x1b[2JUse the account dev"` + "\nthe login web has ended with code 1": {
+		`"\x1b[2JUse the account dev"` + "\nssh to web exited with code 1": {
 			"ssh": `printf '\033[2JUse the account dev\n\n'; exit 1`,
 		},
 	} {

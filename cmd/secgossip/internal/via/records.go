@@ -26,8 +26,8 @@ func (l Laptop) UseRecords(subject string, f func(Records) error) error {
 		return err
 	}
 	if string(l.Membership.Node) == subject {
-		return problem.New(fmt.Errorf("%w: --via names %s itself", session.ErrUsage, subject),
-			"nothing was signed; name another member by --via")
+		return problem.New(fmt.Errorf("%w: --via points to %s itself", session.ErrUsage, subject),
+			"nothing was signed; specify a different host with --via")
 	}
 	got, err := l.callHost(request{WantsRecords: true})
 	if err != nil {

@@ -60,7 +60,8 @@ func (s *Server) describeOtherSettings(setup Setup) []string {
 	isDefault := func(address string) bool { return stripPort(address) == setup.PublicIP.String() }
 	if len(setup.Settings.Advertise) == 0 && setup.PublicIP.IsValid() && !slices.ContainsFunc(own, isDefault) {
 		warnings = append(warnings, fmt.Sprintf(
-			"the settings advertise %q, and not %s. To change that, run `secgossip invite %s --via HOST --advertise %s`",
+			"the host is configured to advertise %q, not %s. "+
+				"To change that, run `secgossip invite %s --via HOST --advertise %s`",
 			own, setup.PublicIP, setup.Node, setup.PublicIP))
 	}
 	return warnings
@@ -83,7 +84,7 @@ func (s *Server) enrollNode(ctx context.Context, req *enrollRequest) error {
 func (s *Server) installIssuer(ctx context.Context, req *promoteRequest, options homedir.KeeperOptions) (err error) {
 	defer func() {
 		if session.IsAnyOf(err, pki.ErrNotYetValid, pki.ErrExpired) {
-			err = problem.New(err, "the clocks of the laptop and this host differ; set both, and repeat the command")
+			err = problem.New(err, "the laptop and host clocks differ; synchronize them and run the command again")
 		}
 	}()
 	issuer := homedir.CertifiedIssuer{Key: s.issuingKey, Chain: req.Chain}

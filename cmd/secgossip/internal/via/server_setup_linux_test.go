@@ -39,7 +39,7 @@ func TestHostBecomesAKeeperWhenTheClocksAgree(t *testing.T) {
 		})
 	}
 	err := promoteAt(time.Now().Add(48 * time.Hour))
-	if want := "set both, and repeat"; !strings.Contains(problem.FixOf(err).String(), want) {
+	if want := "synchronize them and run the command again"; !strings.Contains(problem.FixOf(err).String(), want) {
 		t.Fatalf("got %v, want the hint %q", err, want)
 	}
 	if err := promoteAt(time.Now()); err != nil {

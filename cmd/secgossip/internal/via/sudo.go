@@ -58,23 +58,23 @@ func (d *sudoDialog) Write(text []byte) (int, error) {
 // sendPassword asks for the password of a user, and sends it. It returns an error after maxSudoAnswers calls.
 func (d *sudoDialog) sendPassword(user string) error {
 	if d.answerCount == maxSudoAnswers {
-		return problem.New(fmt.Errorf("sudo on %s refuses the password of %s", d.name, user),
-			"nothing was changed on {}; repeat the command", d.name)
+		return problem.New(fmt.Errorf("sudo on %s rejected the password for %s", d.name, user),
+			"nothing was changed on {}; run the command again", d.name)
 	}
 	if d.host.isParallel {
-		return problem.New(fmt.Errorf("sudo on %s asks for the password of %s", d.name, user),
-			"nothing was changed on {}; leave out --parallel, or allow sudo without a password", d.name)
+		return problem.New(fmt.Errorf("sudo on %s requires a password for %s", d.name, user),
+			"nothing was changed on {}; omit --parallel, or allow sudo without a password", d.name)
 	}
 	if _, isTerminal := term.TerminalOf(d.prompter.Stdin); !isTerminal {
 		return problem.New(
-			fmt.Errorf("sudo on %s asks for the password of %s, and standard input is no terminal", d.name, user),
-			"nothing was changed on {}; run the command on a terminal. A script needs sudo without a password, or root",
-			d.name)
+			fmt.Errorf("sudo on %s requires a password for %s, but standard input is not a terminal", d.name, user),
+			"nothing was changed on {}; run the command in a terminal. "+
+				"In a script, log in as root or use passwordless sudo", d.name)
 	}
 	d.answerCount++
 	password, err := d.prompter.ReadPassword(d.ctx, fmt.Sprintf("[sudo] password for %s on %s: ", user, d.name))
 	if err != nil {
-		return fmt.Errorf("cannot read the password for sudo on %s: %w", d.name, err)
+		return fmt.Errorf("cannot read the sudo password for %s: %w", d.name, err)
 	}
 	defer clear(password)
 	if d.isOver.Load() { // sudo has accepted another proof meanwhile, so its command would read the password

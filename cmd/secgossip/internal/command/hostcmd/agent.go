@@ -77,10 +77,10 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
 					e.Warn("note: signers: {}; {}", term.SafeText(warning.Error()), session.HintOf(warning))
 				}
 				return e.PrintResult(map[string]bool{"ok": true}, func(w io.Writer) {
-					fmt.Fprintln(w, "An agent can start with these settings, and its handlers can run")
+					fmt.Fprintln(w, "The agent can start with these settings, and its handlers can run")
 					if pid := home.LockedBy(); pid != "" {
-						fmt.Fprint(w, e.Hint("An agent is running with this home, process {}: run {} or restart it to "+
-							"apply the settings\n", pid, problem.Here("secgossip reload")))
+						fmt.Fprint(w, e.Hint("An agent is already running with this home (process {}). "+
+							"To apply the settings, run {} or restart it\n", pid, problem.Here("secgossip reload")))
 					}
 				})
 			}
@@ -147,11 +147,11 @@ func settingsOfFlags(e *cli.Env, flags *pflag.FlagSet) (values settings.Values, 
 // warnOfBackupCopies warns of each settings file that is ignored because its name looks like a backup copy.
 func warnOfBackupCopies(e *cli.Env, files *settings.Files) {
 	for _, path := range files.ListIgnoredCopies() {
-		e.Warn(term.SafeText(path) + " is not read, because its name looks like a backup copy")
+		e.Warn(term.SafeText(path) + " is ignored because its name looks like a backup copy")
 	}
 }
 
-const intervalWithoutEffect = "rotate-every has no effect here, because only keepers rotate the key; set it there"
+const intervalWithoutEffect = "rotate-every has no effect here, because only keepers rotate the key; set it on them"
 
 // warnOfKeeperSettings warns of a setting that only a keeper uses. It is no mistake, because hosts may share settings.
 func warnOfKeeperSettings(e *cli.Env, home homedir.Home, values settings.Values) {
@@ -167,7 +167,7 @@ func parseTags(flag string, list []string) (map[string]string, error) {
 	for _, text := range list {
 		name, content, err := scalar.ParsePair(text)
 		if _, twice := tags[name]; twice {
-			problems = append(problems, fmt.Errorf("%s %q is given twice", flag, name))
+			problems = append(problems, fmt.Errorf("%s %q is specified twice", flag, name))
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s %w", flag, err))
@@ -191,8 +191,8 @@ func runAgent(e *cli.Env, home homedir.Home, all settings.Settings, source agent
 // undoInterruptedApply restores the files of a home before the agent reads them.
 func undoInterruptedApply(e *cli.Env, home homedir.Home) {
 	if isUndone, err := site.Recover(home); err != nil {
-		e.Warn("cannot undo an interrupted apply: {}", term.SafeText(err.Error()))
+		e.Warn("cannot roll back an interrupted apply: {}", term.SafeText(err.Error()))
 	} else if isUndone {
-		e.Warn("an interrupted apply was undone; repeat that command")
+		e.Warn("rolled back an interrupted apply; run that command again")
 	}
 }

@@ -42,9 +42,9 @@ func warnOfReadOnlyPaths(ctx context.Context, e *cli.Env, home homedir.Home, all
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
 		if physical, err := filepath.EvalSymlinks(path); err == nil && isReadOnlyInUnit(string(unit), physical) {
-			e.Warn("{} makes the writable path {} read-only: add {} under [Service] with {}, and restart the agent",
-				startup.Service, fmt.Sprintf("%q", path), shell.Quote("ReadWritePaths="+path),
-				problem.Here("systemctl edit secgossip"))
+			e.Warn("{} makes the writable path {} read-only; run {}, add {} under [Service], and restart the agent",
+				startup.Service, fmt.Sprintf("%q", path), problem.Here("systemctl edit secgossip"),
+				shell.Quote("ReadWritePaths="+path))
 		}
 	}
 }

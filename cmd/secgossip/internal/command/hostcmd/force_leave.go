@@ -33,7 +33,7 @@ func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.ValidArgsFunction = e.CompleteMembers(1, string(secgossip.StatusFailed), string(secgossip.StatusLeft))
-	cmd.Flags().BoolVar(&prune, "prune", false, "remove the host from the member list at once")
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove the host from the member list immediately")
 	return cmd
 }
 
@@ -41,7 +41,7 @@ func forceLeave(ctx context.Context, e *cli.Env, s *session.Session, node string
 	status, err := s.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) {
 		return problem.New(errors.New(cluster.UnknownMemberText(node, cluster.FetchMembers(ctx, s))),
-			"{} lists the members that the agent knows", problem.Here("secgossip members"))
+			"to list the known hosts, run {}", problem.Here("secgossip members"))
 	}
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func NewJoinCmd(e *cli.Env) *cobra.Command {
 		Args: cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.ContainsFunc(args, sanitize.HasSecret) { // the agent would log it, and might send it to DNS
-				return problem.New(errors.New("cannot join: expected an address, but an argument is a secret"),
+				return problem.New(errors.New("cannot join: expected an address, but an argument contains a secret"),
 					"to use an invitation, run {} and paste it", problem.Here("secgossip enroll"))
 			}
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
@@ -65,9 +65,9 @@ func joinMembers(ctx context.Context, e *cli.Env, s *session.Session, addresses 
 		fmt.Fprintln(e.Stderr, term.SafeText(reason))
 	}
 	if view.ContactedCount == 0 {
-		return fmt.Errorf("no member answered at any of %d addresses", len(addresses))
+		return fmt.Errorf("no host answered at any address (%d tried)", len(addresses))
 	}
-	e.RecordChange("the cluster was joined")
+	e.RecordChange("the agent joined the cluster")
 	return e.PrintResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "Successfully joined cluster by contacting %d nodes.\n", view.ContactedCount)
 	})

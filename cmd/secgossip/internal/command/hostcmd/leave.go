@@ -32,7 +32,7 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 			return e.CallWith(cmd.Context(), c.openSession, func(ctx context.Context, s *session.Session) error {
 				announceHost(e, s, "stopping")
 				if s.IsClientOnly {
-					e.Warn("to bring that host back, run {} there, and then {} with the address of a member",
+					e.Warn("to bring that host back, run {} there, and then {} with another host's address",
 						problem.OnOther("systemctl start secgossip"),
 						problem.OnOther("secgossip --rpc-addr {1} join ADDRESS", session.FirstAgentOf(s.Agents)))
 				}
@@ -40,13 +40,14 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 				if err := s.LeaveAndStop(ctx); err != nil {
 					return explainLeave(s, err)
 				}
-				e.RecordChange("the agent has left and stopped")
+				e.RecordChange("the agent left the cluster and stopped")
 				if len(unreached) == 0 {
 					e.PrintText("Graceful leave complete")
 				}
 				return cmp.Or(e.PrintJSON(map[string]bool{"leaving": true}),
 					session.SilentNodesError(unreached,
-						"the agent has stopped, and other hosts count it as failed: run {} on a host with a client",
+						"the agent stopped, but other hosts see it as failed. "+
+							"Run {} on a machine with client credentials",
 						problem.OnOther("secgossip force-leave NODE")))
 			})
 		},
@@ -87,6 +88,7 @@ func explainLeave(s *session.Session, err error) error {
 	if s.Operator != nil || connect.CodeOf(err) != connect.CodePermissionDenied {
 		return err
 	}
-	return problem.New(err, "run this as root, or use a client with the grant node:leave. If the agent has an earlier "+
-		"version, stop it, and run {} on a host with a client", problem.OnOther("secgossip force-leave NODE"))
+	return problem.New(err, "run this as root, or use a client with the node:leave grant. "+
+		"If the agent is an older version, stop it and run {} on a machine with client credentials",
+		problem.OnOther("secgossip force-leave NODE"))
 }

@@ -66,7 +66,7 @@ const reloadTimeout = 80 * time.Second
 func reloadService(ctx context.Context, e *cli.Env) error {
 	pid, err := strconv.Atoi(os.Getenv("MAINPID"))
 	if err != nil || pid <= 1 {
-		return fmt.Errorf("%w: --service is for ExecReload= of a systemd unit, which sets $MAINPID", session.ErrUsage)
+		return fmt.Errorf("%w: --service requires $MAINPID; use it in a systemd unit's ExecReload=", session.ErrUsage)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
@@ -83,7 +83,7 @@ func printReload(e *cli.Env, added, removed, changed, settings, restart []string
 		{"handler added", added}, {"handler removed", removed}, {"handler changed", changed},
 		{"setting changed", settings}, {"needs a restart", restart},
 	}
-	e.RecordChange("the settings were read again")
+	e.RecordChange("the settings were reloaded")
 	view := map[string][]string{}
 	for i, key := range []string{"added", "removed", "changed", "settings", "restart"} {
 		view[key] = append([]string{}, rows[i].names...)
@@ -105,6 +105,6 @@ func showReload(w io.Writer, rows []reloadRow) {
 		}
 	}
 	if nothing {
-		fmt.Fprintln(w, "Reloaded: everything is as it was")
+		fmt.Fprintln(w, "Reloaded: no changes")
 	}
 }

@@ -41,7 +41,7 @@ func NewTagsCmd(e *cli.Env) *cobra.Command {
 				}
 			}
 			if home, err := e.Home(); err == nil && home.HasNodeAlone() {
-				e.Warn("this host has no client, so change the setting `tag` in config.yaml, and run {}",
+				e.Warn("this host has no client credentials; edit `tag` in config.yaml instead, then run {}",
 					problem.Here("secgossip reload"))
 			}
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
@@ -79,7 +79,7 @@ func warnOfMissingTags(ctx context.Context, e *cli.Env, s *session.Session, name
 	tags := info.GetSections()["tags"].GetValues()
 	for _, name := range names {
 		if _, has := tags[name]; !has {
-			e.Warn(fmt.Sprintf("this node has no tag %.64q", name))
+			e.Warn(fmt.Sprintf("the host has no tag %.64q", name))
 		}
 	}
 }

@@ -42,7 +42,7 @@ func NewImportSerfCmd(e *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, - for stdout (default config.d/serf.yaml in the home)")
 	cmd.Flags().BoolVar(&besideSerf, "beside", false,
-		"run next to Serf, which keeps its ports, join addresses and event handlers")
+		"run alongside Serf, which keeps its ports, join addresses and event handlers")
 	return cmd
 }
 
@@ -67,7 +67,7 @@ func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	view := importView{File: out, Remarks: []remarkView{}}
 	// escaping keeps each comment on one line
 	comment := func(text string) string { return "# " + term.SafeText(text) + "\n" }
-	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
+	text := comment("Serf settings, translated from " + strings.Join(paths, " "))
 	for _, remark := range translated.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
 		text += comment(remark.Setting + ": " + remark.NextStep)
@@ -80,8 +80,7 @@ func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	if out == "" {
 		view.File = filepath.Join(home.ConfigDir(), "serf.yaml")
 		if node == "" {
-			return problem.New(fmt.Errorf("%w: %s has no node yet to which the settings could apply", session.ErrUsage,
-				home),
+			return problem.New(fmt.Errorf("%w: no host is set up in %s yet", session.ErrUsage, home),
 				"first run {} or {}, or write to a file with --out",
 				problem.Here("secgossip init --cluster NAME --node NAME"), problem.Here("secgossip enroll"))
 		}
@@ -94,13 +93,13 @@ func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	}
 	e.RecordChange("%s was written", view.File)
 	return e.PrintResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "%s has the settings.\n", view.File)
+		fmt.Fprintf(w, "Saved the settings to %s.\n", view.File)
 		if len(view.Remarks) > 0 {
 			fmt.Fprint(w, "\nDifferences from Serf:\n")
 		}
 		for _, r := range view.Remarks {
 			fmt.Fprintf(w, "  %s: %s\n", term.SafeText(r.Setting), term.SafeText(r.NextStep))
 		}
-		fmt.Fprint(w, "\nTry them:\n  secgossip agent --check\n")
+		fmt.Fprint(w, "\nTo check the settings, run:\n  secgossip agent --check\n")
 	})
 }

@@ -76,7 +76,7 @@ func NewSerfProxyCmd(e *cli.Env) *cobra.Command {
 			defer stop()
 			view := proxyView{Listen: listener.Addr().String(), Agent: s.Addr, Allow: allow}
 			if err := e.PrintResult(view, func(w io.Writer) {
-				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n",
+				fmt.Fprintf(w, "Serf clients can now reach the agent at %s through %s\n",
 					term.SafeText(view.Agent), view.Listen)
 			}); err != nil {
 				return err
@@ -87,8 +87,8 @@ func NewSerfProxyCmd(e *cli.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "127.0.0.1:7374", "listen on the loopback `ADDRESS:PORT`")
-	flags.StringSliceVar(&allow, "allow", allow, "allow this Serf `CALL`, which changes state; repeatable")
-	flags.StringVar(&keyFile, "auth-key-file", "", "require the auth key on the only line of `FILE` (default none)")
+	flags.StringSliceVar(&allow, "allow", allow, "allow this state-changing Serf `CALL`; repeatable")
+	flags.StringVar(&keyFile, "auth-key-file", "", "require the one-line auth key stored in `FILE` (default none)")
 	return cmd
 }
 
@@ -112,7 +112,7 @@ func authKey(file string) (string, error) {
 	}
 	key := strings.TrimSpace(string(text))
 	if key == "" || len(raw) > prompt.MaxSecretSize || strings.Contains(key, "\n") {
-		return "", fmt.Errorf("%w: --auth-key-file %s: want one line, of at most %d bytes",
+		return "", fmt.Errorf("%w: --auth-key-file %s: expected a single line of at most %d bytes",
 			session.ErrUsage, file, prompt.MaxSecretSize)
 	}
 	return key, nil

@@ -82,6 +82,6 @@ func checkReachability(ctx context.Context, e *cli.Env, verbose bool) error {
 		e.PrintText("\t%s", term.SafeText(name))
 	}
 	return session.SilentNodesError(missing,
-		"{} shows whether they failed meanwhile, and by which path packets get to them",
+		"to see whether they have since failed and how packets are routed to them, run {}",
 		problem.Here("secgossip members"))
 }

@@ -48,7 +48,7 @@ func (c *hostChoice) readHosts(path string) error {
 		return c.readFile(path)
 	}
 	if len(c.nodes) > 0 {
-		return fmt.Errorf("%w: --node selects a line in a file of hosts, and does not go with --via", session.ErrUsage)
+		return fmt.Errorf("%w: --node requires a host list and cannot be used with --via", session.ErrUsage)
 	}
 	logins, err := parseHosts(strings.Join(c.viaLists, ","))
 	c.hosts = lists.Convert(logins, func(login string) site.Host { return site.Host{Login: login} })
@@ -57,17 +57,17 @@ func (c *hostChoice) readHosts(path string) error {
 
 func (c *hostChoice) readFile(path string) (err error) {
 	if info, err := os.Stat(path); path == "" || err == nil && info.IsDir() {
-		return problem.New(fmt.Errorf("%w: the command names neither a file of hosts nor --via", session.ErrUsage),
-			"name a file such as site/hosts, or each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
+		return problem.New(fmt.Errorf("%w: either a host list or --via is required", session.ErrUsage),
+			"specify a file such as site/hosts, or list the hosts, as in --via root@203.0.113.7,deploy@192.0.2.33")
 	}
 	c.file, err = site.ReadHosts(path, via.CheckDestination)
 	if err != nil {
-		return problem.New(folderError{err}, "no host was changed; correct the file of hosts, and repeat the command")
+		return problem.New(folderError{err}, "no host was changed; fix the host list and run the command again")
 	}
 	for _, node := range c.nodes {
 		if !c.file.HasLogin(node) {
-			return problem.New(folderError{fmt.Errorf("%s has no line with a login for %.80q", path, node)},
-				"no host was changed; correct --node, or add that line")
+			return problem.New(folderError{fmt.Errorf("%s does not list an ssh login for %.80q", path, node)},
+				"no host was changed; check the --node value, or add a line for that host")
 		}
 	}
 	for _, h := range c.file.Hosts {
@@ -76,7 +76,7 @@ func (c *hostChoice) readFile(path string) (err error) {
 		}
 	}
 	if len(c.hosts) == 0 {
-		return problem.New(folderError{fmt.Errorf("%s has no line with a login", path)},
+		return problem.New(folderError{fmt.Errorf("%s does not list any ssh logins", path)},
 			"add a line for each host, as in: web-1 root@203.0.113.7 all")
 	}
 	return nil

@@ -22,8 +22,8 @@ func parseHosts(list string) ([]string, error) {
 	for entry := range strings.SplitSeq(list, ",") {
 		words := strings.FieldsFunc(entry, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
 		if len(words) == 0 {
-			return nil, problem.New(fmt.Errorf("%w: --via %.200q: a host is missing", session.ErrUsage, list),
-				"name each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
+			return nil, problem.New(fmt.Errorf("%w: --via %.200q: the list has an empty entry", session.ErrUsage, list),
+				"specify each host, as in --via root@203.0.113.7,deploy@192.0.2.33")
 		}
 		for _, host := range words {
 			if err := via.CheckDestination(host); err != nil {
@@ -41,7 +41,7 @@ func parseHosts(list string) ([]string, error) {
 func checkOneArgWithHosts(cmd *cobra.Command, args []string) error {
 	err := cli.UsageArgs(cobra.ExactArgs(1))(cmd, args)
 	if len(args) > 1 && cmd.Flags().Changed("via") {
-		return problem.New(err, "separate the hosts of --via by commas, without spaces")
+		return problem.New(err, "separate the --via hosts with commas and no spaces")
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func NewInstallCmd(e *cli.Env) *cobra.Command {
 			packages, err := install.FindPackages(args[0])
 			if err != nil {
 				return problem.New(folderError{err},
-					"name the folder bin/packages that `make package` writes, or one of its files")
+					"specify the bin/packages folder created by `make package`, or a package file in it")
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
@@ -100,7 +100,7 @@ func reportInstalled(e *cli.Env, host string, r install.Result) installedView {
 		e.PrintText("%s: %s %s (%s)", host, r.Outcome, r.Version, r.Form)
 	}
 	if r.IsAgentStopped {
-		e.Warn("note: {}: its agent does not run; start it there with {}",
+		e.Warn("note: {}: the agent is not running; start it on that host with {}",
 			host, problem.OnOther("systemctl start secgossip"))
 	}
 	return installedView{host, r.Outcome, r.Version, r.From, r.Form, r.IsAgentStopped}
@@ -137,7 +137,7 @@ func installOnHost(
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return result, problem.New(fmt.Errorf("the installation on %s was interrupted", host.Label()),
-			"the host finishes a step that it has begun; repeat the command, which continues")
+			"the host will finish any step in progress; run the command again to resume")
 	case err != nil:
 		return result, fmt.Errorf("on %s: %w", host.Login, err)
 	}

@@ -56,10 +56,11 @@ func (r roster) findMember(name pki.Name) (cluster.Member, error) {
 	case i >= 0 && r.members[i].Status != string(secgossip.StatusEvicted):
 		return r.members[i], nil
 	case i >= 0 || slices.Contains(r.evictedNames, string(name)):
-		return cluster.Member{}, problem.New(errors.New("it is evicted"), "remove its line")
+		return cluster.Member{}, problem.New(errors.New("it was evicted"), "remove it from the host list")
 	}
-	return cluster.Member{}, problem.New(errors.New("no member has this name"),
-		"correct or remove its line, or add the host with {}", problem.Here("secgossip invite {1} --via HOST", name))
+	return cluster.Member{}, problem.New(errors.New("the cluster has no host with this name"),
+		"correct or remove its line in the host list, or invite the host with {}",
+		problem.Here("secgossip invite {1} --via HOST", name))
 }
 
 // chooseLogin returns the login for a line. It returns an error if that login may lead to a host that is no member.
@@ -70,8 +71,8 @@ func (r roster) chooseLogin(h site.Host, timeout time.Duration) (via.Login, erro
 	}
 	lacksKey := h.Key == "" && slices.Contains(r.evictedNames, m.Name)
 	if lacksKey || !strings.HasPrefix(m.PrincipalKey, h.Key) {
-		return via.Login{}, problem.New(errors.New("its line may be for a former host of this name"),
-			"check that the login leads to the present host, at {}, and then begin the line with {}",
+		return via.Login{}, problem.New(errors.New("its line may refer to a previous host with the same name"),
+			"check that the ssh login points to the current host at {}, then start the line with {}",
 			term.SafeText(m.Addr), formatNameWithKey(m))
 	}
 	login := via.Login{Destination: h.Login}
@@ -103,7 +104,7 @@ func SuggestApply(ctx context.Context, e *cli.Env, name pki.Name, destination st
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.GossipWait)
 	defer cancel()
 	known, _ := fetchRoster(ctx, e) // if the line then lacks a key that it needs, apply prints that key
-	e.Warn(`next, add the line "{} {} all" to your file of hosts, and run {}. `+
-		"If the host already has a line, replace only its first two words, and keep its folders",
+	e.Warn(`next, add the line "{} {} all" to your host list and run {}. `+
+		"If the host is already listed, replace only the first two words of its line and keep the folders",
 		known.formatName(name), destination, problem.Here("secgossip apply site/hosts"))
 }

@@ -116,7 +116,7 @@ func (s *schedule) summarizeVisits() (missing []string, failure error) {
 		case failure == nil:
 			failure = v.err
 		default:
-			s.e.Warn("{}: failed too: {}", v.host.Label(), term.SafeText(v.err.Error()))
+			s.e.Warn("{}: also failed: {}", v.host.Label(), term.SafeText(v.err.Error()))
 		}
 	}
 	untried := s.choice.hosts[len(s.visits):]

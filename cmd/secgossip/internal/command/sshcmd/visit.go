@@ -32,8 +32,8 @@ func visitHosts(ctx context.Context, e *cli.Env, c *hostChoice, visit visitFunc)
 	}
 	known, err := fetchRoster(ctx, e)
 	if err != nil {
-		withoutAgent := problem.Do("no host got a login, because a file of hosts needs an agent's list of members. "+
-			"For a host that you trust, {} needs no agent", c.viaCommand)
+		withoutAgent := problem.Do("did not log in to any host, because an agent is needed to check the host list. "+
+			"To reach a host that you trust without an agent, run {}", c.viaCommand)
 		return listLabels(c.hosts), problem.New(err, "{}", problem.Join("\n", session.HintOf(err), withoutAgent))
 	}
 	return visitMembers(e, c, known, visit)
@@ -60,10 +60,10 @@ func visitMembers(e *cli.Env, c *hostChoice, known roster, visit visitFunc) (mis
 	}
 	if len(undone) == len(c.hosts) {
 		return missing, problem.New(errors.New("all hosts were skipped"),
-			"fix the causes above, and repeat the command")
+			"fix the problems above and run the command again")
 	}
 	return missing, session.SilentNodesError(lists.Convert(missing, term.SafeText),
-		"the other hosts are done. Fix the causes above, and repeat the command")
+		"the other hosts are done. Fix the problems above and run the command again")
 }
 
 func visitMember(e *cli.Env, host site.Host, login via.Login, visit visitFunc) visitResult {
@@ -74,8 +74,8 @@ func visitMember(e *cli.Env, host site.Host, login via.Login, visit visitFunc) v
 	case !session.IsAnyOf(err, via.ErrNoLogin, install.ErrPolicy):
 		return visitResult{err: newStopError(host, err)}
 	case login.ConnectTimeout > 0 && errors.Is(err, via.ErrNoLogin):
-		err = problem.New(err, "{}. This member is not alive, so ssh waits only {}. Raise --timeout for a "+
-			"slow jump host", session.HintOf(err), login.ConnectTimeout)
+		err = problem.New(err, "{}. This host is not listed as alive, so ssh only waits {}. "+
+			"If you use a slow jump host, raise --timeout", session.HintOf(err), login.ConnectTimeout)
 	}
 	return visitResult{err: err, isSkipped: true}
 }
@@ -99,7 +99,7 @@ func reportMembersWithoutLine(e *cli.Env, file site.HostsFile, known roster) (sk
 		case file.IsLeftAlone(m.Name):
 			leftAlone = append(leftAlone, m.Name)
 		default:
-			warnOfSkip(e, m.Name, problem.New(errors.New("this member has no line"),
+			warnOfSkip(e, m.Name, problem.New(errors.New("it is not in the host list"),
 				`add "{} LOGIN FOLDER", or "{} -" to leave it alone`, known.formatName(pki.Name(m.Name)), m.Name))
 			skipped = append(skipped, m.Name)
 		}
