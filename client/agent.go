@@ -24,7 +24,7 @@ import (
 
 // ErrOtherNode is returned if the node that answers is not the node that the client expects at that address.
 // To accept a different node, use an address of the form NODE@HOST:PORT.
-var ErrOtherNode = errors.New("another node than expected")
+var ErrOtherNode = errors.New("unexpected host")
 
 const (
 	// trustFetchTimeout limits how long a call waits for the agent's revocations.
@@ -66,10 +66,10 @@ func (p *agentPin) checkCertificate(chain []*x509.Certificate) error {
 		p.chain = chain
 		return nil
 	}
-	return problem.New(fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode,
+	return problem.New(fmt.Errorf("%w: the host at %s is %q, but this client expects %q", ErrOtherNode,
 		p.expectedAgent.Addr, got, p.expectedAgent.Node),
-		"to accept {}, run the command once with `--rpc-addr {}@{}`. If the address leads to several nodes: "+
-			"`--rpc-addr '*@{}'`", got, got, p.expectedAgent.Addr, p.expectedAgent.Addr)
+		"to accept {}, run the command once with `--rpc-addr {}@{}`. If the address is shared by several hosts, "+
+			"use `--rpc-addr '*@{}'`", got, got, p.expectedAgent.Addr, p.expectedAgent.Addr)
 }
 
 // verifyNode returns the name of the node of the latest handshake. It also returns an error if that node is evicted.

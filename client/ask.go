@@ -125,7 +125,7 @@ func (c *Client) sendQuery(ctx context.Context, req rpcauth.QueryRequest, prepar
 	for {
 		batch, err := stream.Receive()
 		if err != nil {
-			return nil, replaceErrorIfStopped(err, "the agent stopped before the query ended")
+			return nil, replaceErrorIfStopped(err, "the agent stopped before the query finished")
 		}
 		if batch.GetStart() != nil && to.Began != nil {
 			to.Began(id.String(), prepared)
@@ -205,7 +205,7 @@ func (c *Client) checkReply(rawReply *secgossipv1.QueryReply, id rpcauth.QueryID
 		return Reply{}, err
 	}
 	if credential.Kind != pki.KindNode || string(credential.Name) != signed.Node || signed.Query != id {
-		return Reply{}, errors.New("the reply belongs to another node or another query")
+		return Reply{}, errors.New("the reply belongs to a different host or query")
 	}
 	return signed.Reply, nil
 }

@@ -65,7 +65,8 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		err := new(Client).retryWhileBusy(t.Context(), func() error { return busy })
 		if problem := new(home.Problem); !errors.As(err, &problem) || problem.Next == "" ||
-			!strings.Contains(err.Error(), "the agent stayed busy: fired 7 times within 6.3s, and it says: too many events at once") {
+			!strings.Contains(err.Error(),
+				"the agent was still busy after 7 attempts in 6.3s: too many events at once") {
 			t.Errorf("got %v, want a problem with the next step", err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), busyPause/2)

@@ -33,7 +33,7 @@ func (c *Client) LeaveAndStop(ctx context.Context) error {
 }
 
 // ErrNoMember is returned if the agent knows no member of the given name.
-var ErrNoMember = errors.New("no such member")
+var ErrNoMember = errors.New("no such host in the cluster")
 
 // Remove marks a failed member as left, so that nodes stop trying to reach it. It signs the removal and
 // passes it to the agent. If prune is true, every node also deletes the member from its list. Remove returns

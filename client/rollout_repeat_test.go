@@ -28,7 +28,7 @@ func TestRolloutSucceedsWhenAKeeperCanWriteAgain(t *testing.T) {
 	healthy := f.agent.AgentServiceClient
 	f.agent.AgentServiceClient = readOnlyAgent{healthy}
 	_, err := f.agent.SetRolling(t.Context(), "deploy", []byte("v1"), client.RolloutOptions{Limit: 3 * time.Second})
-	const want = "no keeper has stored the value"
+	const want = "no keeper stored the value"
 	if !strings.Contains(fmt.Sprint(err), want) {
 		t.Fatalf("got %v, want %q", err, want)
 	}

@@ -122,7 +122,7 @@ func (w *eventWait) isForAllHosts() bool { return len(w.event.Signed) == 0 && !w
 func (w *eventWait) run(ctx context.Context) error {
 	id, err := hex.DecodeString(w.event.ID)
 	if err != nil || len(id) != len(outcome.ID{}) {
-		return fmt.Errorf("invalid event id %q: pass a result of Fire", w.event.ID)
+		return fmt.Errorf("invalid event ID %q: pass an event returned by Fire", w.event.ID)
 	}
 	w.hosts = make(map[string]judgedResult)
 	if !w.isForAllHosts() {

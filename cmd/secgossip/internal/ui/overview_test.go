@@ -45,7 +45,7 @@ func nameMissingGrants(c *console) {
 		Cluster: "hidden", SeenAt: time.Now(),
 		HostsNote: "needs members:read", Key: Key{Note: "needs keys:read"}, ChangesNote: "needs monitor",
 	}, 1280)
-	c.awaitText("h1", "The health is not known")
+	c.awaitText("h1", "Cluster health is unknown")
 	c.awaitText(".members", "members:read")
 	c.awaitText(".key", "keys:read")
 	c.awaitText(".recent", "monitor")

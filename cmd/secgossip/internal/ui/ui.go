@@ -43,7 +43,7 @@ type Page struct {
 }
 
 // ErrAddress is returned if the listen address is not a loopback address with a port.
-var ErrAddress = errors.New("want a loopback ADDRESS:PORT, such as 127.0.0.1:7375")
+var ErrAddress = errors.New("expected a loopback ADDRESS:PORT, such as 127.0.0.1:7375")
 
 const (
 	// maxConnections limits concurrent connections. A browser opens up to six connections, so this allows
@@ -114,7 +114,7 @@ const keyHeader = "Secgossip-Key"
 func requireKey(key string, inner http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isEqualSecret(r.Header.Get(keyHeader), key) {
-			http.Error(w, "open the page by the address that secgossip ui has printed, with its key",
+			http.Error(w, "open the full URL that secgossip ui printed, including the key",
 				http.StatusForbidden)
 			return
 		}
@@ -132,7 +132,7 @@ func withBrowserChecks(host string, inner http.Handler) http.Handler {
 		h.Set("Cache-Control", "no-store")
 		// Check the Host header to prevent DNS rebinding.
 		if r.Host != host {
-			http.Error(w, "open the page by the address that secgossip ui has printed", http.StatusMisdirectedRequest)
+			http.Error(w, "open the URL that secgossip ui printed", http.StatusMisdirectedRequest)
 			return
 		}
 		if err := http.NewCrossOriginProtection().Check(r); err != nil {

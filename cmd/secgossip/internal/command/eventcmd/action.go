@@ -46,13 +46,14 @@ func askForAction(ctx context.Context, e *cli.Env, name string, limit time.Durat
 	outcome, err := action.Ask(ctx, name)
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(session.SnapshotVariable) != "":
-		return problem.New(fmt.Errorf("%w: this handler may not request any action", session.ErrForbidden),
-			"list the action under `actions` in the handler's entry, and define its command. For a program of the "+
-				"folder handlers without an entry, write this to a new file in config.d: {}", formatActionEntry(name))
+		return problem.New(fmt.Errorf("%w: this handler is not allowed to request actions", session.ErrForbidden),
+			"list the action under `actions` in the handler's entry, and define its command. "+
+				"If the handler is a program in the handlers folder and has no entry, "+
+				"save this as a new file in config.d: {}", formatActionEntry(name))
 	case errors.Is(err, action.ErrNone):
-		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", session.ErrUsage)
+		return fmt.Errorf("%w: this command only works inside a handler that the agent is running", session.ErrUsage)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("action %q: not finished within %s; it is still running", name, limit)
+		return fmt.Errorf("action %q did not finish within %s, and is still running", name, limit)
 	case err != nil:
 		return err
 	case outcome.Forbidden:

@@ -58,7 +58,7 @@ func reportBlockedHandlers(
 					isPrinted[p.GetWhat()] = true
 					next := e.LocalizeHint(problem.ParseAgentFix(p.GetNext(), p.GetCommands()))
 					next = problem.FormatSuggestion(p.GetNodes(), next)
-					progress.ShowNote("secgossip: " + term.SafeText(p.GetWhat()) + "\n  next: " + term.SafeText(next))
+					progress.ShowNote("secgossip: " + term.SafeText(p.GetWhat()) + "\n  hint: " + term.SafeText(next))
 				}
 			}
 		}

@@ -38,7 +38,7 @@ func NewEventCmd(e *cli.Env) *cobra.Command {
 	var rolling *int
 	options := func(cmd *cobra.Command) (err error) {
 		if cmd.Flags().Changed("ttl") && req.Life <= 0 {
-			return fmt.Errorf("%w: --ttl=%v: want more than 0 and at most 1h", session.ErrUsage, req.Life)
+			return fmt.Errorf("%w: --ttl=%v: must be more than 0 and at most 1h", session.ErrUsage, req.Life)
 		}
 		req.Nodes = scalar.SplitWords(strings.Join(req.Nodes, ","))
 		req.Tags, err = tagFilters(tags)
@@ -82,9 +82,10 @@ func NewEventCmd(e *cli.Env) *cobra.Command {
 				return fireAndShow(cmd.Context(), e, s, req, wait, showsOutput)
 			})
 		case wait.limit > 0 && !wait.isForHandlers:
-			return fmt.Errorf("%w: to limit each step of --rolling, use --wait=done:DURATION", session.ErrUsage)
+			return fmt.Errorf("%w: to set a time limit for each --rolling step, use --wait=done:DURATION",
+				session.ErrUsage)
 		case req.Coalesce && cmd.Flags().Changed("coalesce"):
-			return fmt.Errorf("%w: the steps of --rolling cannot be coalesced", session.ErrUsage)
+			return fmt.Errorf("%w: --coalesce cannot be used with --rolling", session.ErrUsage)
 		}
 		return session.Use(e.Connect, func(s *session.Session) error {
 			return cli.Interruptibly(cmd.Context(), func(ctx context.Context) error {
@@ -104,13 +105,14 @@ func NewEventCmd(e *cli.Env) *cobra.Command {
 		case !lines:
 			return fireSingle(cmd, args)
 		case len(args) > 0:
-			return fmt.Errorf("%w: with --stdin, each line has the name of its event", session.ErrUsage)
+			return fmt.Errorf("%w: --stdin takes no arguments; start each input line with the event name",
+				session.ErrUsage)
 		case cmd.Flags().Changed("wait"):
-			return fmt.Errorf("%w: --wait is for one event, and --stdin for many", session.ErrUsage)
+			return fmt.Errorf("%w: --wait cannot be used with --stdin", session.ErrUsage)
 		case showsOutput:
-			return fmt.Errorf("%w: --output is for one event, and --stdin for many", session.ErrUsage)
+			return fmt.Errorf("%w: --output cannot be used with --stdin", session.ErrUsage)
 		case cmd.Flags().Changed("rolling"):
-			return fmt.Errorf("%w: --rolling is for one event, and --stdin for many", session.ErrUsage)
+			return fmt.Errorf("%w: --rolling cannot be used with --stdin", session.ErrUsage)
 		}
 		if err := options(cmd); err != nil {
 			return err
@@ -144,8 +146,8 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 		}
 		if expression == "" {
 			return nil, problem.New(fmt.Errorf("%w: --tag %.64q has an empty expression", session.ErrUsage, text),
-				"check the variable that the value comes from, or write --tag '{}=.*' for any value, "+
-					"or --tag '{}=^$' for no value", term.SafeText(name), term.SafeText(name))
+				"if you used a shell variable, check that it is set. To match any value, use --tag '{}=.*'. "+
+					"To match no value, use --tag '{}=^$'", term.SafeText(name), term.SafeText(name))
 		}
 		filter, err := rpcauth.ParseTagFilter(name + "=" + expression)
 		if err != nil {
@@ -177,18 +179,19 @@ func fireAndShow(
 	e.RecordChange("event %s was sent", event.ID)
 	warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
 	if event.DiffersFromValue && len(req.Nodes)+len(req.Tags) == 0 {
-		e.Warn("{} has a value with another text, and new hosts get that value. To change it, use {}", req.Name,
+		e.Warn("the stored value of {} differs from this payload, and new hosts get the stored value. "+
+			"To change it, run {}", req.Name,
 			problem.Here("secgossip set {1} VALUE", req.Name))
 	}
 	view := firedView{EventID: event.ID, LTime: event.LTime}
 	if req.Payload == nil && term.HasInput(e.Stdin) {
-		e.Warn("the event has no payload. To send standard input, write - after the name")
+		e.Warn("the event has no payload. To send standard input, add - after the event name")
 	}
 	switch _, isTerminal := term.TerminalOf(e.Stdout); {
 	case isTerminal && wait.isForHandlers: // a hint names the ID if the user needs it
 	case isTerminal && req.Coalesce:
-		e.PrintText("Event '%s' dispatched. A later event of this name can replace it; "+
-			"--coalesce=false prevents that.\n%s", req.Name, view.EventID)
+		e.PrintText("Event '%s' dispatched. A later event with the same name can replace it. To prevent that, "+
+			"use --coalesce=false.\n%s", req.Name, view.EventID)
 	default:
 		e.PrintText("Event '%s' dispatched! Coalescing enabled: %t\n%s", req.Name, req.Coalesce, view.EventID)
 	}

@@ -35,11 +35,11 @@ func WarnOfUnmatched(e *cli.Env, members []*secgossipv1.Member, names []string, 
 		}
 		switch nearest := scalar.NearestWord(tag, known); {
 		case len(values) == 0 && nearest != "":
-			e.Warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, term.SafeText(nearest)))
+			e.Warn(fmt.Sprintf("no host has the tag %.64q; did you mean %s?", tag, term.SafeText(nearest)))
 		case len(values) == 0:
-			e.Warn(fmt.Sprintf("no member has a tag %.64q", tag))
+			e.Warn(fmt.Sprintf("no host has the tag %.64q", tag))
 		case !slices.ContainsFunc(values, expression.MatchString):
-			e.Warn(fmt.Sprintf("no member has a tag %.64q that matches", tag))
+			e.Warn(fmt.Sprintf("no host has a matching value for the tag %.64q", tag))
 		}
 	}
 }

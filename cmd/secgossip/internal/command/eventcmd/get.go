@@ -45,13 +45,13 @@ func NewGetCmd(e *cli.Env) *cobra.Command {
 		case err != nil:
 			return err
 		case *history && (len(args) == 0 || *wait):
-			return fmt.Errorf("%w: --history needs the name of a value, and does not work with --wait",
+			return fmt.Errorf("%w: --history requires a value name, and cannot be used with --wait",
 				session.ErrUsage)
 		case *history:
 			show := func(ctx context.Context, s *session.Session) error { return showHistory(ctx, e, s, args[0]) }
 			return explainValueError(e.CallWith(cmd.Context(), reader.openSession, show), args[0])
 		case len(args) == 0 && *wait:
-			return fmt.Errorf("%w: --wait needs the name of a value", session.ErrUsage)
+			return fmt.Errorf("%w: --wait requires a value name", session.ErrUsage)
 		case len(args) == 0:
 			return explainValueError(e.CallWith(cmd.Context(), reader.openSession, reader.listValues), "")
 		case *wait:
@@ -118,7 +118,8 @@ func showValue(ctx context.Context, e *cli.Env, s *session.Session, name string)
 	view.addHosts(hosts)
 	defer noteVanishedHosts(ctx, e, s, name)
 	if view.IsRevoked {
-		e.Warn(fmt.Sprintf("client %s was evicted, so no host starts this value any more. If it is right, set it again",
+		e.Warn(fmt.Sprintf("client %s was evicted, so hosts no longer start handlers for this value. "+
+			"If the value is correct, set it again",
 			term.SafeText(view.SetBy)))
 	}
 	return e.PrintResult(view, func(w io.Writer) {

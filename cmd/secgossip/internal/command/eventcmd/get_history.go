@@ -26,10 +26,12 @@ func showHistory(ctx context.Context, e *cli.Env, s *session.Session, name strin
 		return err
 	}
 	if len(history.MissingNodes) > 0 {
-		e.Warn("the history lacks these silent hosts: " + term.SafeText(strings.Join(history.MissingNodes, ", ")))
+		e.Warn("the history is incomplete, because these hosts did not answer: " +
+			term.SafeText(strings.Join(history.MissingNodes, ", ")))
 	}
 	if len(history.OlderNodes) > 0 {
-		e.Warn("an older version keeps no history on " + term.SafeText(strings.Join(history.OlderNodes, ", ")))
+		e.Warn("these hosts run an older version that keeps no history: " +
+			term.SafeText(strings.Join(history.OlderNodes, ", ")))
 	}
 	return e.PrintResult(history, func(w io.Writer) {
 		if len(history.Runs) == 0 {

@@ -23,7 +23,7 @@ func addOutputFlag(cmd *cobra.Command, showsOutput *bool) {
 // checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.
 func checkOutputFlag(showsOutput, waits bool, waitFlag string) error {
 	if showsOutput && !waits {
-		return fmt.Errorf("%w: --output needs %s", session.ErrUsage, waitFlag)
+		return fmt.Errorf("%w: --output requires %s", session.ErrUsage, waitFlag)
 	}
 	return nil
 }

@@ -149,8 +149,8 @@ func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 	missing := make(map[string][]string) // handler numbers, keyed by their missing sandbox layers
 	for _, v := range views {
 		if len(v.WaitsFor) > 0 {
-			fmt.Fprintf(w, "handler %d waits until earlier events are done by handler %s: "+
-				"they may write to the same files (handler-writable, writable)\n",
+			fmt.Fprintf(w, "handler %d is waiting for handler %s to finish earlier events, "+
+				"because they may write to the same files (see handler-writable, writable)\n",
 				v.Number, strings.Trim(fmt.Sprint(v.WaitsFor), "[]"))
 		}
 		if len(v.MissingLayers) > 0 {
@@ -159,8 +159,8 @@ func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 		}
 	}
 	for _, layers := range slices.Sorted(maps.Keys(missing)) {
-		fmt.Fprint(w, e.Hint("not enforced for handler {}: {} ({} shows why)\n", strings.Join(missing[layers], ", "),
-			layers, problem.Here("secgossip info")))
+		fmt.Fprint(w, e.Hint("not enforced for handler {}: {} (to see why, run {})\n",
+			strings.Join(missing[layers], ", "), layers, problem.Here("secgossip info")))
 	}
 }
 

@@ -52,11 +52,11 @@ func showOutcome(ctx context.Context, e *cli.Env, s *session.Session, id outcome
 	}
 	switch unknown := verdict.ListHosts(view.States, verdict.NoRecord); {
 	case len(unknown) == len(view.Hosts):
-		e.Warn("no host reports a handler for this event: the id is wrong, the event is too old or was " +
-			"coalesced, or no handler matches it")
+		e.Warn("no host has a result for this event. Either the ID is wrong, the event is too old or was coalesced, " +
+			"or no handler matches it")
 	case len(unknown) > 0:
-		e.Warn(fmt.Sprintf("the result on %s is unknown: no handler has matched, or the host never had the event or "+
-			"has lost its record", term.SafeText(console.ListSomeHosts(unknown, maxUnknownHosts))))
+		e.Warn(fmt.Sprintf("the result on %s is unknown. Either no handler matched, or the host never received the "+
+			"event or no longer has a record of it", term.SafeText(console.ListSomeHosts(unknown, maxUnknownHosts))))
 	}
 	err = e.PrintResult(view, func(w io.Writer) { term.WriteTable(w, outcomeRows(view.Hosts)) })
 	about := verdict.Subject{ID: hex.EncodeToString(id[:])}

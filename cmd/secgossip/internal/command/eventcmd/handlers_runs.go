@@ -31,11 +31,11 @@ func newRunsCmd(e *cli.Env) *cobra.Command {
   secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id, err := hex.DecodeString(eventID); err != nil || eventID != "" && len(id) != 16 {
-				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them",
+				return fmt.Errorf("%w: --event %.40q: expected an event ID of 32 hexadecimal digits",
 					session.ErrUsage, eventID)
 			}
 			if cmd.Flags().Changed("limit") && (limit == 0 || limit > maxRuns) {
-				return fmt.Errorf("%w: --limit %d: 1 to %d are allowed", session.ErrUsage, limit, maxRuns)
+				return fmt.Errorf("%w: --limit %d: must be between 1 and %d", session.ErrUsage, limit, maxRuns)
 			}
 			req := &secgossipv1.ListRunsRequest{EventId: eventID, Limit: limit}
 			if cmd.Flags().Changed("handler") {
@@ -58,7 +58,8 @@ func newRunsCmd(e *cli.Env) *cobra.Command {
 				if len(answer.GetRuns()) == 0 && req.Handler != nil {
 					if all, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest)); err == nil &&
 						int(handler) >= len(all.GetHandlers()) {
-						e.Warn("there is no handler {}: {} lists them", handler, problem.Here("secgossip handlers"))
+						e.Warn("there is no handler {}. To list the handlers, run {}",
+							handler, problem.Here("secgossip handlers"))
 					}
 				}
 				return printRuns(e, answer.GetRuns())
@@ -82,8 +83,8 @@ func printRuns(e *cli.Env, runs []*secgossipv1.Run) error {
 				showOutput(w, "action "+term.SafeText(r.GetAction()), r.GetActionOutput(), 0)
 			}
 			if len(runs) == 0 {
-				e.Warn("no run is recorded. An agent keeps only the latest runs since its start, and unresolved "+
-					"failures; on that host, {} shows the output of earlier failures",
+				e.Warn("no runs found. The agent keeps only unresolved failures and the latest runs since it "+
+					"started. To see the output of earlier failures, run {} on that host",
 					problem.OnOther("journalctl -u secgossip"))
 			}
 		})

@@ -105,7 +105,7 @@ func readEvents(ctx context.Context, from *textfile.LineReader, req rpcauth.Even
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("reading stdin: %w", err)
+			return fmt.Errorf("cannot read stdin: %w", err)
 		default:
 			event := strings.TrimSpace(string(text))
 			if event == "" || event[0] == '#' {

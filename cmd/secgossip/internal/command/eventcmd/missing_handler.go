@@ -41,7 +41,7 @@ func explainMissingHandlers(
 	})
 	isExplained := warnOfUnusedFiles(e, search)
 	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
-		e.Warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", term.SafeText(name),
+		e.Warn(fmt.Sprintf("no host has a handler for %s. Did you mean %s?", term.SafeText(name),
 			term.SafeText(similar)))
 		isExplained = true
 	}
@@ -68,8 +68,8 @@ func warnOfUnhandledValue(ctx context.Context, e *cli.Env, s *session.Session, n
 	}
 	warnOfUnusedFiles(e, search)
 	if similar := search.findSimilarName(); similar != "" {
-		e.Warn("no host has a handler for {}. Do you mean {}? {} removes this value", name, term.SafeText(similar),
-			problem.Here("secgossip unset {1}", name))
+		e.Warn("no host has a handler for {}. Did you mean {}? To remove this value, run {}",
+			name, term.SafeText(similar), problem.Here("secgossip unset {1}", name))
 	}
 }
 
@@ -115,7 +115,7 @@ func (w typoWarner) FireEvent(
 		w.e.Warn("no host matches this event: check --node and --tag")
 	}
 	if similar := answer.GetSimilarName(); similar != "" {
-		w.e.Warn("no handler of this agent matches {}. Do you mean {}? With --wait=done, you see all hosts",
+		w.e.Warn("no handler on the agent's host matches {}. Did you mean {}? To check all hosts, use --wait=done",
 			w.name, term.SafeText(similar))
 	}
 	return answer, err

@@ -24,12 +24,12 @@ func acceptPayloadArgument(
 	cmd.Args = cli.UsageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
-			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", session.ErrUsage, args[0], flag.Name,
-				args[0])
+			return fmt.Errorf("%w: %q would be taken as the name; did you mean --%s=%s?",
+				session.ErrUsage, args[0], flag.Name, args[0])
 		}
 		if len(args) > 1 && isWaitMissingEquals(cmd, args[0]) {
 			return problem.New(fmt.Errorf("%w: %s", session.ErrUsage, waitNeedsEquals),
-				"to fire an event with the name done, put -- before the name")
+				"to fire an event named \"done\", put -- before the name")
 		}
 		payload := args[1:]
 		if cmd.ArgsLenAtDash() < 0 {
@@ -46,8 +46,8 @@ func acceptPayloadArgument(
 			cmd.PrintErrln("secgossip:", waitNeedsEquals) // no error, because a name or a payload may be this word
 		}
 		if len(payload) > 1 {
-			return problem.New(fmt.Errorf("%w: %d arguments after %.64q, want one payload at most",
-				session.ErrUsage, len(payload), args[0]), "put a payload with spaces in quotes")
+			return problem.New(fmt.Errorf("%w: got %d arguments after %.64q, but expected at most one payload",
+				session.ErrUsage, len(payload), args[0]), "if the payload contains spaces, put it in quotes")
 		}
 		// Repeat the checks of the root command, because they ran before the flags after NAME were parsed.
 		if check := cmd.Root().PersistentPreRunE; check != nil {
@@ -90,13 +90,13 @@ func warnOfDetachedValue(cmd *cobra.Command, args []string) {
 	for i := 1; i < len(args) && args[i-1] != "--"; i++ {
 		flag := flagOf(cmd, args[i-1])
 		if flag != nil && args[i-1] == "--"+flag.Name && isLikelyValue(cmd, flag, args[i]) {
-			cmd.PrintErrf("secgossip: %[1]s is no value of --%[2]s here, but a payload; write --%[2]s=%[1]s\n",
+			cmd.PrintErrf("secgossip: %[1]q was taken as the payload. Did you mean --%[2]s=%[1]s?\n",
 				args[i], flag.Name)
 		}
 	}
 }
 
-const waitNeedsEquals = "done is no value of --wait here; to wait for handlers, write --wait=done"
+const waitNeedsEquals = `"done" was taken as the event name or payload. To wait for handlers, use --wait=done`
 
 // isWaitMissingEquals reports whether the user has probably typed `--wait done` instead of `--wait=done`.
 func isWaitMissingEquals(cmd *cobra.Command, args ...string) bool {

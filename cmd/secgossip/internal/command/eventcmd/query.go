@@ -43,9 +43,9 @@ type unansweredView struct {
 // unansweredReasons maps the last reply of a host that did not answer to a JSON value and a description.
 var unansweredReasons = map[reply.Kind][2]string{
 	client.Running: {"running", "its handler was still running"},
-	client.Busy:    {"busy", "its handler had events to run for first"},
+	client.Busy:    {"busy", "its handler was busy with earlier events"},
 	client.Failed:  {"failed", "its handler failed"},
-	client.Ack:     {"silent", "it received the query, but sent no further reply in time"},
+	client.Ack:     {"silent", "it received the query, but did not answer in time"},
 }
 
 func describeUnanswered(r client.Reply) (view unansweredView, text string) {
@@ -79,7 +79,7 @@ func NewQueryCmd(e *cli.Env) *cobra.Command {
 		}
 		req.Name, req.Ack = name, !noAck
 		if cmd.Flags().Changed("timeout") && req.Timeout == 0 {
-			return fmt.Errorf("%w: --timeout 0s: %v to %v are allowed",
+			return fmt.Errorf("%w: --timeout 0s: must be between %v and %v",
 				session.ErrUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
 		}
 		return showQuery(cmd.Context(), e, &req, noAck)
@@ -147,8 +147,8 @@ func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck
 		return noTargetError()
 	}
 	if len(missing)+len(view.UnansweredNodes)+len(view.Responses)+len(view.Binary) == 0 && !e.JSON {
-		e.Warn(fmt.Sprintf("no host has printed an answer. A handler needs the filter query:%s, "+
-			"or the name query-%[1]s in the folder handlers. If it has that, it may have printed nothing", req.Name))
+		e.Warn(fmt.Sprintf("no host returned an answer. Check that a handler has the filter query:%s, "+
+			"or is named query-%[1]s in the handlers folder. If so, it may have printed nothing", req.Name))
 	}
 	return queryError(missing, view.UnansweredNodes)
 }
@@ -158,7 +158,7 @@ func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
 		return session.SilentNodesError(missing,
-			"{} shows their status; a longer --timeout, or --relay-factor, may reach them",
+			"to see their status, run {}. If they are alive, try a longer --timeout, or use --relay-factor",
 			problem.Here("secgossip members"))
 	}
 	nodes := lists.Convert(unanswered, func(unanswered unansweredView) string { return term.SafeText(unanswered.Node) })
@@ -169,9 +169,10 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	mayNeedTime := func(v unansweredView) bool { return v.Reason != unansweredReasons[client.Failed][0] }
 	listRuns := problem.Here("secgossip handlers runs --node {1}", nodes[0])
 	if !slices.ContainsFunc(unanswered, mayNeedTime) {
-		return problem.New(err, "{} shows the results", listRuns)
+		return problem.New(err, "to see why, run {}", listRuns)
 	}
-	return problem.New(err, "a longer --timeout gives their handlers more time; {} shows the results", listRuns)
+	return problem.New(err, "to give their handlers more time, increase --timeout. To see the results, run {}",
+		listRuns)
 }
 
 // AskWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
@@ -187,7 +188,7 @@ func AskWithWarnings(
 	}
 	defer s.Close()
 	to.Doubted = func(node string, err error) {
-		e.Warn(fmt.Sprintf("reply in the name of node %s ignored: %v", term.SafeText(node), err))
+		e.Warn(fmt.Sprintf("ignored a reply that claims to be from %s: %v", term.SafeText(node), err))
 	}
 	missing, err = s.Ask(ctx, *req, to)
 	if err == nil {

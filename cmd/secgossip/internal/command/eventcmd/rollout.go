@@ -62,7 +62,7 @@ func addRollingFlag(cmd *cobra.Command) *int {
 // checkRollingFlag returns a usage error if --rolling has a wrong number.
 func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 	if cmd.Flags().Changed("rolling") && (hosts < 1 || hosts > rpcauth.MaxEventNodes) {
-		return fmt.Errorf("%w: --rolling %d: want 1 to %d hosts", session.ErrUsage, hosts, rpcauth.MaxEventNodes)
+		return fmt.Errorf("%w: --rolling %d: must be between 1 and %d", session.ErrUsage, hosts, rpcauth.MaxEventNodes)
 	}
 	return nil
 }
@@ -99,12 +99,12 @@ func fireRolling(ctx context.Context, e *cli.Env, s *session.Session, req rpcaut
 	}
 	switch {
 	case ctx.Err() != nil:
-		return problem.New(ctx.Err(), "the other hosts keep their state")
+		return problem.New(ctx.Err(), "the rollout did not touch the remaining hosts")
 	case errors.Is(err, client.ErrRolloutOvertaken):
-		return problem.New(err, "the other hosts keep their state")
+		return problem.New(err, "the rollout did not touch the remaining hosts")
 	case errors.Is(err, client.ErrRolloutStopped):
 		warnOfMissedRoot(ctx, e, s)
-		next := append(printer.listHints(rollout), problem.Do("the other hosts keep their state"))
+		next := append(printer.listHints(rollout), problem.Do("the rollout did not touch the remaining hosts"))
 		return problem.New(explainStop(err, rollout), "{}", problem.Join("\n", next...))
 	case err != nil:
 		return fmt.Errorf("the rollout is incomplete: %w", s.ExplainStreamEnd(err))
@@ -132,12 +132,13 @@ func offHostsError(r client.Rollout) error {
 		return h.Node, verdict.State(h.Verdict) == verdict.Off && h.EventID != ""
 	})
 	if len(lost) > 0 {
-		hints = append(hints, problem.Do("{} went down after a successful step; the event may be the cause",
-			strings.Join(lost, ", ")))
+		hints = append(hints, problem.Do("{} went down after the handlers succeeded; "+
+			"check whether the event caused this", strings.Join(lost, ", ")))
 	}
 	if len(lost) < len(off) {
 		hints = append(hints,
-			problem.Do("hosts that are off or unknown get no event; fire it with --node when they are back"))
+			problem.Do("hosts that are down or unknown did not get the event. When they are back, "+
+				"fire it again with --node"))
 	}
 	return session.SilentNodesError(off, "{}", problem.Join("\n", hints...))
 }
@@ -225,7 +226,8 @@ func (p *rolloutPrinter) explainSetError(err error, r client.Rollout) error {
 	case isOvertaken:
 		state = "is " + text
 		next = []problem.Fix{
-			problem.Do("{} checks that all hosts run it", problem.Here("secgossip get --wait {1}", p.name)),
+			problem.Do("to check that all hosts have applied that value, run {}",
+				problem.Here("secgossip get --wait {1}", p.name)),
 		}
 	}
 	return problem.New(fmt.Errorf("%w; %s %s", explainStop(err, r), p.name, state), "{}", problem.Join("\n", next...))

@@ -58,7 +58,7 @@ func (p *rolloutPrinter) run(ctx context.Context, hosts int, roll func(client.Ro
 	hooks := private.Edit(&options)
 	hooks.OnStep, hooks.OnNotice = p.noteStep, p.showNotice
 	hooks.OnNoKeeper = func() {
-		p.output.Print("secgossip: no keeper answers; waiting for one, at most " + scalar.FormatDuration(p.limit))
+		p.output.Print("secgossip: no keeper is answering; waiting up to " + scalar.FormatDuration(p.limit))
 	}
 	r, err := roll(options)
 	stopOutput()
@@ -81,7 +81,7 @@ func (p *rolloutPrinter) runOf(h client.RolloutHost) console.HostRun {
 }
 
 func (p *rolloutPrinter) showHost(ctx context.Context, h client.RolloutHost) {
-	p.env.RecordChange("the rollout of %s has begun, and starts no further step", p.name)
+	p.env.RecordChange("the rollout of %s was started and will go no further", p.name)
 	run := p.runOf(h)
 	p.output.NoteRun(run)
 	if !run.MayBeActive() && verdict.State(h.Verdict) != verdict.Unconfirmed {
@@ -127,17 +127,21 @@ func (p *rolloutPrinter) warnOfHosts(answers map[string]*secgossipv1.ValueProgre
 func (p *rolloutPrinter) warningFor(answer *secgossipv1.ValueProgress) string {
 	switch facts := answer.GetRollout(); {
 	case answer == nil:
-		return "an older version may ignore values, so that a rollback with set skips the host"
+		return "the agent may be too old for values, in which case a rollback with `set` skips the host"
 	case verdict.LacksValueHandler(answer) && facts.GetHasEventHandler():
-		return fmt.Sprintf("the handler has only user:%s, so a rollback with set skips the host; add set:%[1]s", p.name)
+		return fmt.Sprintf("the handler matches only user:%s, so a rollback with `set` skips the host. "+
+			"Add the filter set:%[1]s", p.name)
 	case facts.GetSkipsOlderEvents():
 		return ""
 	case verdict.LacksValueHandler(answer):
-		return fmt.Sprintf("an older version has no handler for set:%s, so a rollback with set skips the host", p.name)
+		return fmt.Sprintf("the agent is an older version and has no set:%s handler, so a rollback with `set` skips "+
+			"the host", p.name)
 	case facts == nil:
-		return "an older version runs the handlers again for the value, on all such hosts at once; upgrade it there"
+		return "the agent is an older version that reruns the handlers when the value is stored, " +
+			"on all such hosts at once. Upgrade secgossip there"
 	}
-	return "an older version may run its step even after a rollback by event; upgrade it there"
+	return "the agent is an older version that may still run its rollout step after you roll back with an event. " +
+		"Upgrade secgossip there"
 }
 
 // listHints returns advice for the hosts that have stopped a rollout.
@@ -154,7 +158,8 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 			continue
 		case state == verdict.Failed && p.output.HasPrintedFailure(h.Node):
 		case state == verdict.Running, state == verdict.Failing:
-			hints = append(hints, problem.Do("the run goes on; if it needs more time, use {}", longerWait))
+			hints = append(hints, problem.Do("the handler has not finished yet. If it needs more time, use {}",
+				longerWait))
 		default:
 			hints = append(hints, verdict.Event.Hint(verdict.Subject{ID: h.EventID, Node: h.Node}, state))
 		}
@@ -163,7 +168,8 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 		}
 	}
 	if len(repeaters) > 0 {
-		hints = append(hints, problem.Do("each rollout begins at {}, where the latest run has not succeeded. "+
+		hints = append(hints, problem.Do("every rollout starts with {}, "+
+			"because the latest run there has not succeeded. "+
 			"To exclude a host, remove its handler for {} and run {} there, or stop its agent",
 			strings.Join(repeaters, ", "), p.name, problem.OnOther("secgossip reload")))
 	}
@@ -173,7 +179,7 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 // listRollbackHints returns the commands that take all hosts of a stopped `set --rolling` back to the stored value.
 func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
 	present := cmp.Or(NewValueView(r.Value), &ValueView{Name: p.name, Value: "EARLIER-TEXT"})
-	hints := []problem.Fix{problem.Do("to go back, run {}", problem.Here(present.SetCommand("--wait")))}
+	hints := []problem.Fix{problem.Do("to roll back, run {}", problem.Here(present.SetCommand("--wait")))}
 	skipped := lists.NamesWhere(r.Hosts, func(h client.RolloutHost) (string, bool) {
 		return term.SafeText(h.Node), p.eventHosts[h.Node] && verdict.State(h.Verdict) != verdict.NoHandler
 	})
@@ -183,6 +189,6 @@ func (p *rolloutPrinter) listRollbackHints(r client.Rollout) []problem.Fix {
 	event := term.CommandWithText(present.Value, "event", "--wait=done", "--node",
 		shell.Quote(strings.Join(skipped, ",")),
 		p.name)
-	return append(hints, problem.Do("no handler has set:{} on {}, so also run {}", p.name, strings.Join(skipped, ", "),
-		problem.Here(event)))
+	return append(hints, problem.Do("there is no set:{} handler on {}, so also run {}",
+		p.name, strings.Join(skipped, ", "), problem.Here(event)))
 }

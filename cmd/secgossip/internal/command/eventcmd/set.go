@@ -24,10 +24,11 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 	wrong := fmt.Errorf("%w: %w", session.ErrUsage, err)
 	switch text := err.Error(); {
 	case strings.Contains(text, "--node"), strings.Contains(text, "--tag"):
-		return problem.New(wrong, "a value is for all hosts. To try a release on some hosts, use {}. That command "+
-			"also has --tag and --rolling", problem.Here("secgossip event --node NODE NAME VALUE"))
+		return problem.New(wrong, "a value always applies to all hosts. To try a release on only some of them, "+
+			"run {}, which also accepts --tag and --rolling", problem.Here("secgossip event --node NODE NAME VALUE"))
 	case strings.Contains(text, "--wait"):
-		return problem.New(wrong, "write --wait alone: it waits for the handlers, as long as --timeout")
+		return problem.New(wrong, "use --wait without a value to wait for the handlers. To set the time limit, "+
+			"use --timeout")
 	case strings.Contains(text, "shorthand"):
 		return problem.New(wrong, "put -- before a value that begins with a dash. Flags have two dashes")
 	}
@@ -46,7 +47,7 @@ func NewSetCmd(e *cli.Env) *cobra.Command {
   # Deploy to one host at a time
   secgossip set --rolling 1 deploy v1.3.0`,
 		Args: cli.WithArgsHint(cli.UsageArgs(cobra.ExactArgs(2)), "=",
-			"put a space between the name and the value, not ="),
+			"separate the name and the value with a space, not with ="),
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "time limit for --wait, or for each --rolling step")
@@ -61,7 +62,7 @@ func NewSetCmd(e *cli.Env) *cobra.Command {
 			return err
 		}
 		if *limit <= 0 {
-			return fmt.Errorf("%w: --timeout %s: want a positive duration", session.ErrUsage, *limit)
+			return fmt.Errorf("%w: --timeout %s: must be a positive duration", session.ErrUsage, *limit)
 		}
 		wait := handlerWait{limit: *limit, showsOutput: showsOutput}
 		req := rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}
@@ -142,5 +143,5 @@ func changeValue(
 	}
 	return problem.New(fmt.Errorf("%w: %s", session.ErrValuesIgnored,
 		term.SafeText(strings.Join(view.OlderNodes, ", "))),
-		"{}", verdict.Set.Hint(verdict.Subject{}, verdict.TooOld))
+		"{}", verdict.Set.Hint(verdict.Subject{Name: req.Name, Node: term.SafeText(view.OlderNodes[0])}, verdict.TooOld))
 }

@@ -71,11 +71,11 @@ func (v *ValueView) summary() string {
 	case v.Value == "" && v.ReplacedValue == nil:
 		return fmt.Sprintf("%s had no value.", v.Name)
 	case v.Value == "":
-		return fmt.Sprintf("%s is unset. It was %s.", v.Name, v.ReplacedValue.Describe())
+		return fmt.Sprintf("Unset %s. It was %s.", v.Name, v.ReplacedValue.Describe())
 	case v.ReplacedValue == nil:
-		return fmt.Sprintf("%s is %s.", v.Name, term.SafeText(v.Value))
+		return fmt.Sprintf("Set %s to %s.", v.Name, term.SafeText(v.Value))
 	}
-	return fmt.Sprintf("%s is %s. It was %s.", v.Name, term.SafeText(v.Value), v.ReplacedValue.Describe())
+	return fmt.Sprintf("Set %s to %s. It was %s.", v.Name, term.SafeText(v.Value), v.ReplacedValue.Describe())
 }
 
 // explainValueError adds the next step to an error of a call about values.
@@ -84,16 +84,16 @@ func explainValueError(err error, name string) error {
 	case errors.Is(err, client.ErrValue):
 		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	case errors.Is(err, client.ErrNoValue):
-		return problem.New(err, "{} lists all values, and {} sets this one", problem.Here("secgossip get"),
+		return problem.New(err, "to list all values, run {}. To set this one, run {}", problem.Here("secgossip get"),
 			problem.Here("secgossip set {1} VALUE", name))
 	case code == connect.CodeUnimplemented:
-		return problem.OldAgent.Wrap(errors.New("this agent is too old for values"), "upgrade it, and run {}",
+		return problem.OldAgent.Wrap(errors.New("this agent is too old to support values"), "upgrade it, and run {}",
 			problem.Here("systemctl restart secgossip"))
 	case code == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NoKeeper):
-		return problem.New(err, "{} shows whether a keeper is alive and up to date. Events work without a keeper",
+		return problem.New(err, "to check that a keeper is alive and up to date, run {}. Events work without a keeper",
 			problem.Here("secgossip status"))
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
-		return problem.New(err, "{} shows the present value. You can safely run the command again",
+		return problem.New(err, "to see the current value, run {}. You can safely run your command again",
 			problem.Here("secgossip get {1}", name))
 	}
 	return err
@@ -110,7 +110,7 @@ func WarnOfRevokedValues(ctx context.Context, e *cli.Env, s *session.Session) {
 	}
 	for _, v := range listed.GetValues() {
 		if v.GetRevoked() {
-			e.Warn("no host starts this value of {} any more. If it is right, renew it: {}",
+			e.Warn("hosts no longer start handlers for a value that {} set. If the value is correct, set it again: {}",
 				term.SafeText(v.GetPrincipal()),
 				problem.Here(NewValueView(v).SetCommand()))
 		}

@@ -43,8 +43,8 @@ func awaitValue(
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced && ctx.Err() == nil {
 		return errors.Join(e.PrintJSON(view), problem.New(
-			fmt.Errorf("the value is set, but its progress is not known: %w", s.ExplainStreamEnd(err)),
-			"when the agent answers again, {} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name)))
+			fmt.Errorf("the value is set, but its progress is unknown: %w", s.ExplainStreamEnd(err)),
+			"when the agent is back, run {} to continue waiting", problem.Here("secgossip get --wait {1}", view.Name)))
 	}
 	output.PrintRuns(ctx, lists.Convert(hosts, func(h client.HostProgress) console.HostRun {
 		return console.HostRun{Node: h.Node, Id: h.ValueID, State: h.State, HasNoNotes: !h.MayHaveNotes}
@@ -66,12 +66,14 @@ func awaitValue(
 		explainMissingHandlers(ctx, e, s, view.Name, len(hosts), without)
 	switch {
 	case ctx.Err() != nil:
-		return problem.New(ctx.Err(), "{} resumes the wait", problem.Here("secgossip get --wait {1}", view.Name))
+		return problem.New(ctx.Err(), "to continue waiting, run {}",
+			problem.Here("secgossip get --wait {1}", view.Name))
 	case isReplaced:
-		return problem.New(err, "{} shows the present value", problem.Here("secgossip get {1}", view.Name))
+		return problem.New(err, "to see the current value, run {}", problem.Here("secgossip get {1}", view.Name))
 	case len(without) == len(hosts):
 		return dropHintIf(isExplained, problem.New(errors.New("the value is set, but no host has a handler for it"),
-			"add the filter set:{} to a handler, and reload the agent: the handler then runs for the value", view.Name))
+			"add the filter set:{} to a handler, and reload the agent. The handler will then run with this value",
+			view.Name))
 	}
 	about := verdict.Subject{
 		ID: term.SafeText(runID), Name: view.Name, Text: term.SafeText(view.Value),

@@ -38,8 +38,9 @@ func printStrandedValues(e *cli.Env, stranded []*secgossipv1.Value) {
 		if len(v.GetText()) == 0 {
 			command = "secgossip unset " + shell.Quote(term.SafeText(v.GetName()))
 		}
-		e.Warn("new hosts refuse the latest change of {} by {}, because its keeper was evicted. If it is right, "+
-			"repeat it while a keeper is alive: {}", term.SafeText(v.GetName()), term.SafeText(v.GetPrincipal()),
+		e.Warn("new hosts refuse the latest change to {} by {}, because the keeper that signed it was evicted. "+
+			"If the change is correct, run this while a keeper is alive: {}",
+			term.SafeText(v.GetName()), term.SafeText(v.GetPrincipal()),
 			problem.Here(command))
 	}
 }

@@ -48,11 +48,11 @@ func (w *eventWait) Set(text string) error {
 			return fmt.Errorf("%w, or %s", err, doneWord)
 		}
 	} else if limit != "" {
-		return fmt.Errorf("%.64q: use %s, or %s:DURATION", text, doneWord, doneWord)
+		return fmt.Errorf("%.64q: expected %s or %s:DURATION", text, doneWord, doneWord)
 	}
 	wait.isForHandlers = isDone
 	if wait.limit < time.Millisecond || wait.limit > rpcauth.MaxEventLife {
-		return fmt.Errorf("%v: 1ms to %v are allowed", wait.limit, rpcauth.MaxEventLife)
+		return fmt.Errorf("%v: must be between 1ms and %v", wait.limit, rpcauth.MaxEventLife)
 	}
 	*w = wait
 	return nil
@@ -96,7 +96,7 @@ func awaitAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcau
 		switch _, isTerminal := term.TerminalOf(e.Stdout); {
 		case view.ConfirmedNodes == nil:
 		case len(result.hosts) == 0:
-			fmt.Fprintln(w, "No live node matches the event: check --node and --tag.")
+			fmt.Fprintln(w, "No live host matches the event: check --node and --tag.")
 		case wait.isForHandlers && isTerminal:
 			for _, h := range result.hosts {
 				fmt.Fprintf(w, "%s: %s\n", term.SafeText(h.Node), h.State)
@@ -104,7 +104,7 @@ func awaitAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcau
 		case wait.isForHandlers:
 			term.WriteTable(w, resultRows(result.hosts))
 		default:
-			fmt.Fprintf(w, "%d of %d nodes have it.\n", len(result.confirmed), len(result.hosts))
+			fmt.Fprintf(w, "%d of %d hosts received the event.\n", len(result.confirmed), len(result.hosts))
 			term.WriteTable(w, progress.Rows())
 		}
 	}); printed != nil {
@@ -120,10 +120,11 @@ func awaitAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcau
 	}
 	switch {
 	case ctx.Err() != nil:
-		return problem.New(ctx.Err(), "{} shows the results", problem.Here("secgossip handlers outcome {1}", event.ID))
+		return problem.New(ctx.Err(), "to see the results, run {}",
+			problem.Here("secgossip handlers outcome {1}", event.ID))
 	case err != nil:
 		if _, isTerminal := term.TerminalOf(e.Stdout); isTerminal {
-			e.Warn("{} shows the results", problem.Here("secgossip handlers outcome {1}", event.ID))
+			e.Warn("to see the results, run {}", problem.Here("secgossip handlers outcome {1}", event.ID))
 		}
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", s.ExplainStreamEnd(err))
 	case len(result.hosts) == 0:
@@ -134,7 +135,7 @@ func awaitAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcau
 		return dropHintIf(isExplained, resultError(event.ID, result.states))
 	}
 	return session.SilentNodesError(result.missing,
-		"{} shows their status; a host that is back before the event expires receives it then",
+		"to see their status, run {}. A host that comes back before the event expires still receives it",
 		problem.Here("secgossip members"))
 }
 
@@ -200,7 +201,7 @@ func awaitEvent(
 // describeDownHost returns the state of a host that has failed during a wait that ends at deadline.
 func describeDownHost(deadline time.Time) string {
 	left := max(time.Until(deadline).Round(time.Second), time.Second)
-	return "down; waiting for its return, at most " + scalar.FormatDuration(left)
+	return "down; waiting up to " + scalar.FormatDuration(left) + " for it to come back"
 }
 
 func resultRows(hosts []client.HostResult) [][]string {
@@ -220,7 +221,7 @@ func noTargetError() error {
 func resultError(eventID string, states map[string]verdict.State) error {
 	if len(verdict.ListHosts(states, verdict.NoHandler)) == len(states) {
 		return problem.New(errors.New("no host has a handler for this event"),
-			"{} on a host shows the filters of its handlers; also check --node and --tag",
+			"to see which events a host handles, run {} on it. Also check --node and --tag",
 			problem.OnOther("secgossip handlers"))
 	}
 	return session.SummaryError(verdict.Event.Summarize(verdict.Subject{ID: eventID}, states), session.ErrNotReached)

@@ -36,10 +36,12 @@ func TestHostResultsDetermineTheExitCode(t *testing.T) {
 		{hosts{"a": verdict.Done, "b": verdict.NoHandler}, session.ExitDone, ""},
 		{hosts{"a": verdict.NoHandler, "b": verdict.NoHandler}, session.ExitFailed, "no host has a handler"},
 		{nil, session.ExitFailed, "no host has a handler"},
-		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, session.ExitSilent, "handlers are not done on c; not received by b"},
+		{hosts{"a": verdict.Done, "b": verdict.NotReceived, "c": verdict.Running}, session.ExitSilent,
+			"handlers have not finished on c; not received by b"},
 		{hosts{"a": verdict.Failed, "b": verdict.NotReceived}, session.ExitFailed, "handlers failed on a; not received by b"},
-		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, session.ExitFailed, "handlers never run on a, b"},
-		{hosts{"a": verdict.Received, "b": verdict.Done}, session.ExitSilent, "received, but no result from a"},
+		{hosts{"a": verdict.Removed, "b": verdict.Skipped}, session.ExitFailed, "handlers will not run on a, b"},
+		{hosts{"a": verdict.Received, "b": verdict.Done}, session.ExitSilent,
+			"a received the event but reported no result"},
 	} {
 		code, text := session.ExitDone, ""
 		if err := resultError("00", test.states); err != nil {

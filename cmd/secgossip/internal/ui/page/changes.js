@@ -40,7 +40,7 @@ function describeResult(change) {
         ? 'Still down'
         : '';
   }
-  if (!change.runs) return change.kind === 'event' ? 'No run is known.' : '';
+  if (!change.runs) return change.kind === 'event' ? 'No runs reported.' : '';
   const [failed, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
   const reasons = [...new Set(change.runs.filter(run => run.state === 'failed').map(run => run.reason))];
   const reason = reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
@@ -50,7 +50,7 @@ function describeResult(change) {
     failed.length && `Failed on ${listNames(failed)}${reason}.`,
     repaired.length && `Failed on ${listNames(repaired)}, repaired${delay}.`,
     running.length && `In progress on ${listNames(running)}.`,
-    gone.length && `Not done on ${listNames(gone)} (no longer in the cluster).`,
+    gone.length && `Not completed on ${listNames(gone)} (no longer in the cluster).`,
     done.length && `Done on ${change.partial ? 'at least ' : ''}${doneHosts}.`,
   ]
     .filter(Boolean)
@@ -78,7 +78,7 @@ function changeRow(change) {
 }
 
 export const changeList = changes =>
-  changes.length ? h('ol.changes', changes.map(changeRow)) : empty('No changes are recorded.');
+  changes.length ? h('ol.changes', changes.map(changeRow)) : empty('No changes recorded.');
 
 let fireResult = {};
 
@@ -113,12 +113,12 @@ export function changesView(view) {
       .join(' '),
   );
   return [
-    heading('Changes', searchBox('Search changes', 'Name, text, client, host or result')),
+    heading('Changes', searchBox('Search changes', 'Name, value, client, host or result')),
     view.can_fire && fireForm(),
     h('section.card', firstOf('changes', found, 50, changeList), note(view.changes_note)),
     h(
       'p.soft',
-      'The agent records events and absent hosts for 24 hours. Each host keeps its last 20 runs for a value.',
+      'The agent keeps 24 hours of events and host outages. Each host keeps its last 20 runs for a value.',
     ),
   ];
 }
@@ -178,6 +178,6 @@ export function changeView(view, id) {
           ),
           change.kind === 'value' && timelineCard(view, {name: change.name, isAboutValue: true, change}),
         ]
-      : h('section.card', empty('No host has reported a run for it.')),
+      : h('section.card', empty('No host has reported a run for this change.')),
   ];
 }

@@ -85,7 +85,7 @@ function mapCard(view) {
         {role: 'status'},
         from
           ? `From ${groupName(from)}: ${distances}`
-          : 'Hosts near each other answer each other quickly. Choose a host to see its round trips.',
+          : 'The closer two hosts are, the lower their latency. Select a host to see its round-trip times.',
       ),
     )
   );
@@ -105,7 +105,7 @@ export const clusterView = view => [
     'certificates',
     'Certificate authorities',
     null,
-    note(view.hosts_note) || table(['Name', 'Role', 'Ends'], view.authorities.map(authorityRow)),
+    note(view.hosts_note) || table(['Name', 'Role', 'Expires'], view.authorities.map(authorityRow)),
   ),
   mapCard(view),
 ];
@@ -113,7 +113,7 @@ export const clusterView = view => [
 export const logView = view => [
   heading(
     'Log',
-    h('p.soft', `Warnings and refused calls of the agent on ${view.node || 'the called host'}, newest first.`),
+    h('p.soft', `Warnings and refused calls logged on ${view.node || "the agent's host"}, newest first.`),
     searchBox('Search the log', 'Search'),
   ),
   h(

@@ -47,8 +47,8 @@ function repairRow(change) {
 function headline(view, problems) {
   const suspects = view.hosts.filter(host => host.status === 'suspect').map(host => host.name);
   const active = view.changes.find(c => c.state === 'running');
-  if (view.failure) return ['no answer', 'The agent does not answer'];
-  if (view.hosts_note) return ['info', 'The health is not known'];
+  if (view.failure) return ['no answer', 'The agent is not answering'];
+  if (view.hosts_note) return ['info', 'Cluster health is unknown'];
   if (problems.length) return ['failed', plural(problems.length, 'problem')];
   if (suspects.length) return ['no answer', `No answer yet from ${listNames(suspects)}`];
   if (active) return ['running', `${titleOf(active)} is in progress`];

@@ -188,7 +188,7 @@ export function hostView(view, name) {
         host.since && [isLive(host) ? 'In contact for' : 'Absent for', formatPeriod(host.since, Date.now())],
         ['Round trip', roundTrip(view, host)],
         ['Agent', host.version || '–'],
-        ['Certificate ends', expiry(host)],
+        ['Certificate expires', expiry(host)],
         ['Key', h('span', {title: host.key}, host.key.slice(0, 16) || '–')],
         ['Gossip key', host.epoch || '–'],
         ['Tags', tagList(host)],

@@ -10,7 +10,7 @@ export function keyCard({key}) {
   return card(
     'key',
     'Gossip key',
-    h('span.soft', `Epoch ${key.epoch}`),
+    h('span.soft', `Key ${key.epoch}`),
     facts([
       ['Created', age(key.created)],
       ['Used by', `${count(key.hosts - unconfirmed.length)} of ${plural(key.hosts, 'host')}`],

@@ -59,10 +59,10 @@ function show() {
 
   const content = (item ? itemView?.(view, item) : listView?.(view)) ?? [
     heading('Not found'),
-    empty('This agent has no record of it. ', h('a', {href: addressOf()}, 'Go to the overview')),
+    empty('This agent has no record of that item. ', h('a', {href: addressOf()}, 'Go to the overview')),
   ];
   update(main, [
-    reason && empty(`This is the last known state. The agent answered ${formatAge(view.seen)}.`),
+    reason && empty(`This is the last known state. The agent last answered ${formatAge(view.seen)}.`),
     h('div.view', {key: [path, item].join()}, content),
   ]);
   const name = main.querySelector('h1')?.textContent;

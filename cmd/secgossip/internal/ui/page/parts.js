@@ -22,7 +22,7 @@ const states = new Map(
     waiting: ['Waiting', 'busy', clock],
     'not run': ['Not run', 'bad', cross],
     'no answer': ['No answer', 'warn', mark],
-    off: ['Host is off', 'soft', dash],
+    off: ['Host is down', 'soft', dash],
     'too old': ['Agent too old', 'warn', mark],
     stopped: ['Stopped', 'soft', dash],
     gone: ['Host has left', 'soft', dash],

@@ -39,7 +39,7 @@ function readRuns(path, trigger) {
 // runList shows the latest runs on a host. If id is set, it shows only the runs for that value or event.
 export function runList(view, node, id = '') {
   const host = view.hosts.find(host => host.name === node);
-  if (host ? !isLive(host) : !view.hosts_note) return empty(`The output is on ${node}, which is not up.`);
+  if (host ? !isLive(host) : !view.hosts_note) return empty(`The output is unavailable because ${node} is down.`);
   const known = view.changes.flatMap(change => (change.runs ?? []).filter(run => run.node === node));
   const repaired = new Set(known.filter(run => run.state === 'repaired').map(run => run.id));
   const {runs, error} = readRuns('runs?' + new URLSearchParams({host: node, id}), JSON.stringify(known.slice(0, 20)));
@@ -79,7 +79,7 @@ const runRow = (run, isOpen) =>
       ),
     ),
     run.hidden
-      ? note('this client may not read the output. Set `show-output: yes` for the handler')
+      ? note('this client is not allowed to read the output. To allow it, set `show-output: yes` for the handler')
       : !run.outputs?.length && h('p.note', 'No output.'),
     (run.notes ?? []).map(text => h('p.note', withCode(text))),
   );

@@ -11,7 +11,7 @@ if (givenKey) {
 export async function call(path, options) {
   const headers = {'Secgossip-Key': sessionStorage.getItem('key') ?? ''};
   const answer = await fetch(path, {...options, headers}).catch(() => {
-    throw new Error('secgossip ui does not answer. Start it again, and open the address that it prints');
+    throw new Error('secgossip ui is not answering. Start it again, and open the URL that it prints');
   });
   if (!answer.ok) throw new Error((await answer.text()).trim());
   return answer.json();

@@ -128,12 +128,12 @@ export const valueLine = value => h('article.value.short', {key: value.name}, va
 const noValues = view =>
   empty(
     view.has_values
-      ? withCode('No value is set. After `secgossip set NAME TEXT`, each host and its release appear here.')
+      ? withCode('No values yet. Set one with `secgossip set NAME VALUE` to see what each host is running.')
       : 'Asking the hosts …',
   );
 
 export const valuesView = view => [
-  heading('Values', h('p.soft', 'A value is a text, such as a release, that each host passes to its handler.')),
+  heading('Values', h('p.soft', 'Each host passes these values, such as the release to deploy, to its handlers.')),
   view.values.length
     ? [
         h(
