@@ -61,7 +61,7 @@ func ListOutdatedRootAdvice(e *cli.Env) []doctor.Finding {
 // WarnOfLastList warns that the rest of an emergency will end the result of a command.
 func WarnOfLastList(e *cli.Env, result string) {
 	if _, emergency := findEmergency(e); emergency != nil {
-		e.Warn("the emergency is not over, and its last step will end {}. First {}", result,
+		e.Warn("the recovery is not complete, and its last step will remove {}. First {}", result,
 			suggestContinuation(emergency))
 	}
 }
@@ -73,15 +73,15 @@ func WarnOfEmergencyBackup(e *cli.Env) {
 		return
 	}
 	if home.HasRoot() && !emergency.IsKeyRetired {
-		e.Warn("this backup has the stolen root key, which still works")
+		e.Warn("this backup contains the stolen root key, which still works")
 	}
-	e.Warn("the thief may still have access, and a backup does not record that. In this home, {}. "+
-		"Then make another backup", suggestContinuation(emergency))
+	e.Warn("the attacker may still have access, and backups do not record an unfinished recovery. "+
+		"From this home, {}. Then create another backup", suggestContinuation(emergency))
 }
 
 // ShowEndOfEmergency prints the steps that only make sense after the last trust list.
 func ShowEndOfEmergency(e *cli.Env, w io.Writer) {
 	fmt.Fprintln(w, e.Hint("The stolen root key is retired. Now invite your clients again, with {}. "+
-		"Then restore the values and bans from the plan of each run.",
+		"Then restore the values and bans listed in each run's plan.",
 		problem.Here("secgossip invite client NAME --grant GRANT")))
 }

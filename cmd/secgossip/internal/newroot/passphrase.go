@@ -23,7 +23,7 @@ func CheckPassphraseFlags(home homedir.Home, root pkiflag.RootFlags, newPassphra
 		return problem.New(
 			fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", session.ErrUsage,
 				root.PassphraseFile),
-			"name a new file")
+			"specify a new file")
 	}
 	return newPassphrase.CheckFlags(home)
 }
@@ -38,11 +38,12 @@ func NewPassphrase(
 		switch {
 		case source.Path() == "" && !isTerminal:
 			return nil, problem.New(
-				fmt.Errorf("%w: no terminal to ask for the passphrase of the new root key", session.ErrUsage),
-				"use --new-passphrase-file FILE, or --create-passphrase-file FILE for a key that is not made yet")
+				fmt.Errorf("%w: no terminal to ask for the new root key's passphrase", session.ErrUsage),
+				"use --new-passphrase-file FILE. "+
+					"If the key does not exist yet, you can use --create-passphrase-file FILE instead")
 		case exists && source.FileToCreate != "" && statErr != nil:
 			return nil, problem.New(
-				fmt.Errorf("%w: an unfinished rotation has made the new root key already", session.ErrUsage),
+				fmt.Errorf("%w: an unfinished rotation already created the new root key", session.ErrUsage),
 				"finish that rotation first, with its passphrase in --new-passphrase-file{}", home.SuggestRestart())
 		case exists:
 			return e.Prompter.ReadPassphrase(ctx, source.Path(), "Passphrase of the new root key: ")

@@ -8,7 +8,7 @@ import (
 )
 
 // ReplacedRootText is the warning for a backup of a root key that has a successor.
-const ReplacedRootText = "the root key of this home was replaced, and no longer controls the cluster. " +
+const ReplacedRootText = "this home's root key was replaced, and no longer controls the cluster. " +
 	"Back up the home that has the new root key"
 
 // NewReplacement returns the procedure that replaces a stolen root key, with its progress and warnings on stderr.

@@ -28,21 +28,21 @@ func NewView(trust *pki.Trust, members []rootkey.Member, missing []string) *View
 	id, until := trust.NewestRoot()
 	view := &View{
 		Phase: "none", Root: fmt.Sprintf("%x", id[:]), ExpiresAt: until,
-		Members: members, MissingNodes: append([]string{}, missing...), summary: "The root was never replaced",
+		Members: members, MissingNodes: append([]string{}, missing...), summary: "The root key has never been replaced",
 	}
 	switch {
 	case trust.IsRootChanging():
-		view.Phase, view.summary = "replacing", "The root is being replaced, and both are trusted"
+		view.Phase, view.summary = "replacing", "The root key is being replaced, and both keys are trusted"
 	case trust.IsRootReplaced():
-		view.Phase, view.summary = "replaced", "The root was replaced"
+		view.Phase, view.summary = "replaced", "The root key was replaced"
 	}
 	return view
 }
 
 // The summaries for MarkUnchanged.
 const (
-	DryRunSummary   = "This dry run has changed nothing"
-	NoNewKeySummary = "This command has made no new root key"
+	DryRunSummary   = "This dry run changed nothing"
+	NoNewKeySummary = "No new root key was created"
 )
 
 // MarkUnchanged replaces the summary of a command that has neither begun nor finished a rotation.
@@ -53,7 +53,7 @@ func (view *View) MarkUnchanged(summary string) *View {
 
 // Show prints the summary, the newest root key and the table of members.
 func (view *View) Show(w io.Writer) {
-	fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", view.summary, view.Root[:16],
+	fmt.Fprintf(w, "%s. The newest root key, %s, is valid until %s.\n", view.summary, view.Root[:16],
 		term.FormatDate(view.ExpiresAt))
 	term.WriteTable(w,
 		term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, view.Members, func(m rootkey.Member) []string {
@@ -73,9 +73,9 @@ func NewProgress(e *cli.Env) func(rootkey.Member) {
 func DescribeStage(stage rootkey.Stage) string {
 	switch stage {
 	case rootkey.BothTrusted:
-		return "both roots are trusted: repeat the command to continue"
+		return "both root keys are trusted for now. To continue, run the command again"
 	case rootkey.Replaced:
-		return "the root was replaced, and hosts learn of it automatically"
+		return "the root key was replaced, and the hosts will find out automatically"
 	}
 	return "nothing was changed"
 }

@@ -88,8 +88,8 @@ func (r *Rotation) FetchProgress(
 	}
 	if older := cluster.MembersOlderThan(succession.MinVersion, listed); len(older) > 0 {
 		return nil, problem.OldAgent.Wrap(fmt.Errorf(
-			"some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
-			"upgrade secgossip there; or, if they are gone for good, run {} for each. Nothing was changed",
+			"some hosts run an older version, which cannot switch to a new root key: %s", strings.Join(older, ", ")),
+			"upgrade secgossip on these hosts. If they are gone for good, run {} for each one. Nothing was changed",
 			problem.Here("secgossip evict NAME"))
 	}
 	mayBeProgram, isReached := make(map[string]bool), make(map[string]bool)
@@ -141,8 +141,8 @@ func (r *Rotation) FetchProgress(
 		}
 		r.programs[m.Node]++
 		if r.isOlderProgram(m.Node) {
-			members[i].Problem = "skipped: this Go program follows without a report; " +
-				"build it with this version, so that it can store its next certificate"
+			members[i].Problem = "skipped: this Go program switches keys without reporting its progress; " +
+				"rebuild it with this version, so that it can store its next certificate"
 		}
 	}
 	return members, err

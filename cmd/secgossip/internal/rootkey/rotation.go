@@ -93,8 +93,9 @@ func (r *Rotation) awaitStates(
 		}
 		if next.IsOvertaken() {
 			return nil, nil, problem.New(
-				fmt.Errorf("the old root key has signed another successor%.0w", pki.ErrRootReplaced),
-				"continue in the home that has begun that rotation")
+				fmt.Errorf("another rotation is already replacing the old root key, or has replaced it%.0w",
+					pki.ErrRootReplaced),
+				"continue from the home that started that rotation")
 		}
 		issuers := make(map[pki.Name][16]byte)
 		for i, m := range members {
@@ -103,7 +104,7 @@ func (r *Rotation) awaitStates(
 			case r.mayCertify(m):
 				issuers[pki.Name(m.Node)] = m.report.Issuer
 			case !m.report.IsReady:
-				members[i].Problem = "this command has not shown its issuing key, and so does not certify it"
+				members[i].Problem = "its issuing key was not in the plan, so this command will not certify it"
 			}
 		}
 		signed, err := next.Reissue(issuers, time.Now())
@@ -161,16 +162,17 @@ func (r *Rotation) HasLaggingMember(members []Member) bool {
 // It warns of each keeper that is skipped or has left.
 func (r *Rotation) CheckSkippedNodes(members []Member) error {
 	for _, name := range r.leftKeepers {
-		r.Warn("keeper {} has left, and cannot follow the new root key later. If it is gone for good, evict it. "+
-			"If it comes back, {}", term.SafeText(name), problem.RootMissed.Fix.With(name))
+		r.Warn("keeper {} has left, and cannot switch to the new root key by itself later. "+
+			"If it is gone for good, evict it. If it comes back, {}",
+			term.SafeText(name), problem.RootMissed.Fix.With(name))
 	}
 	for _, name := range r.SkippedNodes {
 		i := slices.IndexFunc(members, func(m Member) bool { return m.Node == name })
 		if i < 0 {
-			return fmt.Errorf("%w: --without %.64q: no member has this name", session.ErrUsage, name)
+			return fmt.Errorf("%w: --without %.64q: no host has this name", session.ErrUsage, name)
 		}
 		if members[i].isKeeper && members[i].report == nil {
-			r.Warn("{} is a keeper, and cannot follow the new root key later. When it is back, {}",
+			r.Warn("{} is a keeper, and cannot switch to the new root key by itself later. When it is back, {}",
 				term.SafeText(name), problem.RootMissed.Fix.With(name))
 		}
 	}
@@ -179,17 +181,18 @@ func (r *Rotation) CheckSkippedNodes(members []Member) error {
 
 // WarnOfContinuation reports that the command uses the new root key of an earlier command.
 func (r *Rotation) WarnOfContinuation() {
-	r.Warn("this command continues the unfinished rotation, and makes no further key")
+	r.Warn("this command continues the unfinished rotation, and does not create another key")
 }
 
 // AskForBackup reports that only the home has the new root key.
 func (r *Rotation) AskForBackup() {
-	r.Warn("earlier backups lack the new root key. Make a backup now: {}", problem.Here("secgossip backup FILE"))
+	r.Warn("earlier backups do not contain the new root key. Back it up now with {}",
+		problem.Here("secgossip backup FILE"))
 }
 
 // NewFollowersError returns the error for members that have missed the end of a rotation, or nil.
 func NewFollowersError(missing []string) error {
 	return session.SilentNodesError(missing,
-		"hosts that come back learn of it from the first member they meet. For a keeper, {}",
+		"these hosts find out as soon as they reach another host. If one is a keeper, {}",
 		problem.RootMissed.Fix.With("NAME"))
 }

@@ -56,11 +56,12 @@ func (r *Remote) callKeeper(
 }
 
 func (r *Remote) newUnconfirmedError(failures []string) error {
-	cause := cmp.Or(strings.Join(failures, "; "), "each is stopped, or has no known address")
+	cause := cmp.Or(strings.Join(failures, "; "), "every other keeper is stopped or has no known address")
 	return problem.New(
 		fmt.Errorf("the result rests on the word of %s, because no other keeper has confirmed it: %s%.0w",
 			r.Laptop.Destination, term.SafeText(cause), session.ErrNotReached),
-		"repeat the command when this machine can call a keeper. --rpc-addr NAME@HOST:PORT names its address")
+		"run the command again when this machine can reach a keeper. "+
+			"To specify its address, use --rpc-addr NAME@HOST:PORT")
 }
 
 // findKeepers returns the addresses at which the keepers on the list may answer. The host of --via comes last. The

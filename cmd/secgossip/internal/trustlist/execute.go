@@ -55,7 +55,7 @@ func (p *Plan) Execute(ctx context.Context, order Order) (*Result, error) {
 		}
 		err = errors.Join(err, rootErr)
 		if ctx.Err() != nil {
-			err = errors.New("interrupted; the trust list holds, but the stolen root key may still work")
+			err = errors.New("interrupted; the trust list is in force, but the stolen root key may still work")
 		}
 	}
 	return result, AddRepetition(err, p.FormatCommand())
@@ -66,11 +66,11 @@ func (p *Plan) spreadList(ctx context.Context, order Order, old, next *prompt.On
 	req, done, err := p.signList(ctx, order, old, next)
 	switch {
 	case req == nil && ctx.Err() != nil:
-		return nil, problem.New(err, "the agent may have the trust list already: type the same command again")
+		return nil, problem.New(err, "the agent may already have the trust list. Run the same command again")
 	case req == nil:
 		return nil, err
 	case err != nil:
-		err = problem.New(err, "the trust list holds. Fix this, and type the same command again")
+		err = problem.New(err, "the trust list is in force. Fix this error, then run the same command again")
 	case done.IsNewKeeper:
 		err = p.member.startKeeper(ctx, p)
 	}
@@ -131,7 +131,8 @@ func (p *Plan) beginEmergency(order Order, next *prompt.Once) error {
 		}
 	}
 	if err := p.StoreEmergency(p.listArguments()); err != nil {
-		return fmt.Errorf("no trust list was sent, because this home cannot record the emergency: %w", err)
+		return fmt.Errorf("no trust list was sent, because the recovery's progress cannot be saved in this home: %w",
+			err)
 	}
 	order.AfterStep.notify(EmergencyStored)
 	return nil
@@ -144,7 +145,7 @@ func (p *Plan) replaceRoot(
 	remote, ok := p.member.(*Remote)
 	if !ok || remote.Keeper.Addr == "" {
 		return nil, problem.New(fmt.Errorf("the stolen root key still works%.0w", session.ErrNotReached),
-			"its replacement needs a keeper. If a keeper is gone for good, add --without NAME")
+			"a keeper must be reachable to replace the root key. If a keeper is gone for good, add --without NAME")
 	}
 	connect := func() (*session.Session, error) { return remote.Connect(remote.Keeper) }
 	last, err := replacement.PlanLastList(ctx, connect)
@@ -159,4 +160,4 @@ func (p *Plan) replaceRoot(
 	return result, err
 }
 
-var errRootWorks = errors.New("the trust list holds, but the stolen root key still works")
+var errRootWorks = errors.New("the trust list is in force, but the stolen root key still works")

@@ -14,7 +14,7 @@ func TestFinishedEmergencyKeepsItsErrorButAdvisesNoRepetition(t *testing.T) {
 	unconfirmed := remote.newUnconfirmedError(nil)
 	for err, isAdvised := range map[error]bool{unconfirmed: true, replaceRepetition(unconfirmed): false} {
 		hint := session.HintOf(err).String()
-		if !errors.Is(err, session.ErrNotReached) || strings.Contains(hint, "repeat the command") != isAdvised {
+		if !errors.Is(err, session.ErrNotReached) || strings.Contains(hint, "run the command again") != isAdvised {
 			t.Errorf("got %v with the hint %q, want hosts not reached, and a repetition: %t", err, hint, isAdvised)
 		}
 	}

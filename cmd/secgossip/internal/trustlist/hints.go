@@ -30,7 +30,7 @@ func AddRepetition(err error, command problem.Fix) error {
 	if err == nil {
 		return nil
 	}
-	return addHint(err, problem.Do("to repeat the eviction, run {}", command))
+	return addHint(err, problem.Do("to run the eviction again, use {}", command))
 }
 
 // replaceRepetition replaces the hints of an earlier step after the end of an emergency. A repeated command would begin
@@ -40,7 +40,7 @@ func replaceRepetition(err error) error {
 		return nil
 	}
 	return problem.New(err, "the recovery has finished, and another run would start a new one. "+
-		"To check the result at another keeper, run {}",
+		"To check the result with another keeper, run {}",
 		problem.Here("secgossip pki rotate --status --rpc-addr NAME@HOST:PORT"))
 }
 
@@ -48,11 +48,12 @@ func replaceRepetition(err error) error {
 func ExplainOtherRoot(err error) error {
 	switch {
 	case errors.Is(err, homedir.ErrOtherSuccession): // a restored home has no records, and so rotates without a list
-		return addHint(err, problem.Do("unless that rotation reports that the stolen root key is retired, the thief "+
-			"still has access. Then repeat the eviction, with the absolute time from its first plan"))
+		return addHint(err, problem.Do("if that rotation does not report that the stolen root key is retired, "+
+			"the attacker still has access. In that case, "+
+			"run the eviction again with the absolute time from its first plan"))
 	case errors.Is(err, pki.ErrRootReplaced):
 		return addHint(err,
-			problem.Do("if the thief has replaced the root key, the cluster is lost; {}", homedir.NewClusterHint))
+			problem.Do("if the attacker replaced the root key, the cluster is lost; {}", homedir.NewClusterHint))
 	}
 	return err
 }

@@ -43,8 +43,8 @@ func (r Replacement) PlanLastList(ctx context.Context, connect func() (*session.
 		return nil, err
 	}
 	if emergency == nil || emergency.Progress == nil {
-		return nil, errors.New("the root key is not replaced, because the eviction of the stolen laptop has stopped " +
-			"early, and the thief may still have the key of this client")
+		return nil, errors.New("cannot replace the root key: the stolen laptop's eviction did not finish, " +
+			"so the attacker may still have this client's key")
 	}
 	r.Rotation.Stolen = emergency.Progress
 	s, err := connect()
@@ -75,7 +75,7 @@ func (l *LastList) readCluster(ctx context.Context) (err error) {
 	}
 	if l.Rotation.Stolen.HasOtherList(l.Session.Operator.Trust) {
 		return problem.New(errors.New("another trust list is in force, and the stolen root key still works"),
-			"the thief may have signed that list, so repeat the eviction")
+			"the attacker may have signed that list, so run the eviction again")
 	}
 	return nil
 }

@@ -39,13 +39,13 @@ func (l Local) readRecords(ctx context.Context, theft homedir.Theft) (*homedir.R
 func (l Local) saveRecords(ctx context.Context) ([]*secgossipv1.Value, error) {
 	if err := client.CheckSocket(l.Keeper.StateDir.Socket()); err != nil {
 		return nil, problem.New(fmt.Errorf("%w: %w", session.ErrUnreachable, err),
-			"run this as root on a host of the cluster whose agent runs: {}. An evicted agent starts, too. "+
-				"On a laptop, name such a host by --via",
+			"run this as root on a cluster host whose agent is running. To start the agent, even on an evicted host, "+
+				"run {}. From a laptop, specify such a host with --via",
 			problem.Here("systemctl start secgossip"))
 	}
 	answer, err := l.sendList(ctx, new(secgossipv1.TakeTrustListRequest))
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
-		return nil, problem.OldAgent.Wrap(errors.New("the agent of this host is too old for trust lists"),
+		return nil, problem.OldAgent.Wrap(errors.New("this host's agent is too old for trust lists"),
 			"upgrade it, and run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return answer.GetValues(), err
@@ -67,7 +67,8 @@ func (l Local) makeKeeper(root *pki.Authority, _ *Plan) error {
 func (l Local) startKeeper(ctx context.Context, plan *Plan) error {
 	if _, err := l.Agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
 		return problem.New(
-			fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node, l.Agent.ExplainCallError(err)),
+			fmt.Errorf("%s is now a keeper, but its agent did not reload: %w",
+				plan.Node, l.Agent.ExplainCallError(err)),
 			"run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return nil

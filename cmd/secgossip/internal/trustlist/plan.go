@@ -69,8 +69,8 @@ type Plan struct {
 func NewPlan(ctx context.Context, member Member, request Request) (*Plan, error) {
 	recovery, values, err := member.readRecords(ctx, request.Theft)
 	if errors.Is(err, homedir.ErrNoRecords) {
-		return nil, problem.New(err, "use a host that has been a member for longer, or name the hosts that stay: "+
-			"--stay NAME,NAME instead of --since")
+		return nil, problem.New(err, "use a host that has been in the cluster for longer, "+
+			"or list the hosts to keep with --stay NAME,NAME instead of --since")
 	}
 	if err != nil {
 		return nil, err
@@ -123,8 +123,8 @@ func (p *Plan) checkStolenNodeEnds() error {
 		return nil
 	}
 	return problem.New(
-		fmt.Errorf("%w, because %s would stay valid: an earlier list has ended the former %[2]s, and this list would "+
-			"only correct that list", homedir.ErrTheft, name),
+		fmt.Errorf("%w, because %s would stay valid: an earlier list locked out the previous %[2]s, "+
+			"and this would only be a correction of that list", homedir.ErrTheft, name),
 		"if the new {} was stolen too, add --again. To keep it, add --stay {}", name, name)
 }
 
@@ -135,9 +135,9 @@ func (p *Plan) checkEvictionsAreDecided() error {
 	}
 	names := strings.Join(lists.Convert(p.Undecided, func(name pki.Name) string { return string(name) }), ",")
 	return problem.New(
-		fmt.Errorf("%w, because an evicted %s would return: %s", homedir.ErrTheft, p.describeUndecidedKind(),
+		fmt.Errorf("%w, because an evicted %s would be let back in: %s", homedir.ErrTheft, p.describeUndecidedKind(),
 			strings.Join(lists.Convert(p.Undecided, p.describeEviction), ", ")),
-		"if the attacker has ordered that eviction, add --stay {}. If you have, add --without {}", names, names)
+		"if the attacker evicted it, add --stay {}. If you did, add --without {}", names, names)
 }
 
 // describeUndecidedKind returns "keeper" if all undecided nodes are keepers, and otherwise "host".

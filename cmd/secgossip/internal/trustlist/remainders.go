@@ -43,9 +43,10 @@ func (l *LastList) checkRemainders(ctx context.Context, s *session.Session) erro
 		return nil
 	}
 	return problem.New(
-		fmt.Errorf("the root key is new, but the plan did not show these: %s",
+		fmt.Errorf("the root key was replaced, but the agent still accepts the following, "+
+			"which the plan did not show: %s",
 			term.SafeText(strings.Join(others, ", "))),
-		"the thief may be root on a keeper. Evict that keeper with {}, and repeat this command",
+		"the attacker may have root access to a keeper. Evict that keeper with {}, then run this command again",
 		problem.Here("secgossip evict NAME --since TIME --via HOST"))
 }
 

@@ -40,14 +40,14 @@ func (r *Remote) readRecords(_ context.Context, theft homedir.Theft) (*homedir.R
 // holder.
 func (r *Remote) checkPlan(plan *Plan) error {
 	if claimed := r.Laptop.Membership.Node; claimed != plan.Node {
-		return problem.New(fmt.Errorf("%w, because %s is the node %.64q, but has sent the credential of %s",
-			homedir.ErrTheft, r.Laptop.Destination, claimed, plan.Node), "name another member by --via")
+		return problem.New(fmt.Errorf("%w, because %s claims to be host %.64q, but sent the credential for %s",
+			homedir.ErrTheft, r.Laptop.Destination, claimed, plan.Node), "specify another host with --via")
 	}
 	for _, line := range plan.Lines {
 		if line.Action == rootplan.Stays && !line.IsVerified {
-			return problem.New(fmt.Errorf("%w, because no signature of the cluster supports the node %s",
+			return problem.New(fmt.Errorf("%w, because host %s is not backed by a signature from the cluster",
 				homedir.ErrTheft, term.SafeText(line.Name)),
-				"name another member by --via, or add --without {}", term.SafeText(line.Name))
+				"specify another host with --via, or add --without {}", term.SafeText(line.Name))
 		}
 	}
 	return checkEndedKeys(plan.Lines)
@@ -65,8 +65,9 @@ func checkEndedKeys(lines []rootplan.Line) error {
 			return other.Key == line.Key && (other.Action == rootplan.Stays || other.Kind == "root")
 		}
 		if i := slices.IndexFunc(lines, isHolder); i >= 0 {
-			return problem.New(fmt.Errorf("%w, because the records give %s the key of the %s %s", homedir.ErrTheft,
-				term.SafeText(line.Name), lines[i].Kind, term.SafeText(lines[i].Name)), "name another member by --via")
+			return problem.New(fmt.Errorf("%w, because the records list %s with a key that belongs to the %s %s",
+				homedir.ErrTheft, term.SafeText(line.Name), lines[i].Kind, term.SafeText(lines[i].Name)),
+				"specify another host with --via")
 		}
 	}
 	return nil
@@ -86,7 +87,7 @@ func (r *Remote) makeKeeper(root *pki.Authority, plan *Plan) error {
 func (r *Remote) startKeeper(ctx context.Context, plan *Plan) (err error) {
 	r.Start, err = r.Laptop.StartNode(via.Setup{Node: plan.Node, IsKeeper: true, PublicIP: r.Laptop.PublicIP()})
 	if err != nil {
-		return problem.New(err, "the trust list holds. Fix this, and run {}",
+		return problem.New(err, "the trust list is in force. Fix this error, then run {}",
 			problem.Here("secgossip invite {1} --role keeper --via {2}", plan.Node, r.Laptop.Destination))
 	}
 	return nil

@@ -89,29 +89,32 @@ func newAbsenceError(missing []string) error {
 	return problem.New(
 		fmt.Errorf("the stolen root key still works, because %w: %s",
 			session.ErrNotReached, strings.Join(missing, ", ")),
-		"repeat the command when they are back, or run {}. A keeper that you skip must be issued again",
+		"run the command again when they are back, or skip them with {}. "+
+			"A skipped keeper needs its issuing key renewed",
 		problem.Here("secgossip pki rotate --without {1}", strings.Join(missing, ",")))
 }
 
 // checkSignature returns the reason why the new root key must not sign the last list, or nil.
 func (l *LastList) checkSignature(ctx context.Context, next *homedir.Succession) error {
 	if l.Rotation.Stolen.IsNewestIn(next.Trust) {
-		return problem.New(errors.New("this rotation began before the theft, so the thief has its key too"),
-			"repeat the eviction. Give the passphrase of that key as the old passphrase, and choose another new one")
+		return problem.New(errors.New("this rotation began before the theft, so the attacker has the new root key too"),
+			"run the eviction again. Enter that key's passphrase as the old passphrase, and choose a different new one")
 	}
 	if err := l.readRevocations(ctx); err != nil {
 		return newLastListError(l.Session.ExplainCallError(err))
 	}
 	if names := strings.Join(l.listEvicted(), ","); names != "" {
-		return problem.New(newLastListError(fmt.Errorf("these hosts were evicted during this command: %s", names)),
-			"repeat the eviction. If the thief has evicted a host, add --stay {}. If you have, add --without {}",
+		return problem.New(newLastListError(fmt.Errorf("these hosts were evicted while this command was running: %s",
+			names)),
+			"run the eviction again. If the attacker evicted them, add --stay {}. If you did, add --without {}",
 			names, names)
 	}
 	return nil
 }
 
 func newLastListError(cause error) error {
-	return fmt.Errorf("the root key is new, but identities that the thief has just made may work: %w", cause)
+	return fmt.Errorf("the root key was replaced, but identities that the attacker just created may still work: %w",
+		cause)
 }
 
 // spreadList signs the list with the new root key, and returns the members that have not confirmed both. It returns an

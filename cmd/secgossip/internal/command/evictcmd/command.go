@@ -75,7 +75,7 @@ func (c *revokeCommand) run(cmd *cobra.Command, args []string) error {
 		return c.theft.recoverFromTheft(cmd, args)
 	case c.isList:
 		if c.via != "" {
-			c.e.Warn("--list ignores --via, and asks this client's agent. Name another agent by --rpc-addr")
+			c.e.Warn("--list ignores --via and asks this client's agent. To ask another agent, use --rpc-addr")
 		}
 		return c.e.CallWithSocket(cmd.Context(), c.listRevocations)
 	}
@@ -109,10 +109,11 @@ func (c *revokeCommand) checkRequest(ctx context.Context) error {
 		return fmt.Errorf("%w: %s %.64q: %w", session.ErrUsage, c.verb(), req.GetName(), err)
 	}
 	if len(req.GetReason()) > maxReason {
-		return fmt.Errorf("%w: --reason of %d bytes: at most %d", session.ErrUsage, len(req.GetReason()), maxReason)
+		return fmt.Errorf("%w: --reason is %d bytes long, but the limit is %d",
+			session.ErrUsage, len(req.GetReason()), maxReason)
 	}
 	if req.GetClient() && c.isHostOnly {
-		return fmt.Errorf("%w: --client and --host: name one, or neither for both", session.ErrUsage)
+		return fmt.Errorf("%w: cannot combine --client and --host; to affect both, omit both flags", session.ErrUsage)
 	}
 	return nil
 }
@@ -145,7 +146,8 @@ func explainRevoke(err error) error {
 			return problem.RevocationsFull.Explain(err)
 		}
 	case connect.CodeAborted:
-		return problem.New(err, "nothing has to be revoked again; {} shows what delays the new epoch",
+		return problem.New(err, "you do not need to revoke anything again. "+
+			"To see what is delaying the new gossip key, run {}",
 			problem.Here("secgossip status"))
 	case connect.CodeFailedPrecondition:
 		return problem.NotKeeper.Wrap(err, "call a keeper with --rpc-addr, because only a keeper can sign a revocation")

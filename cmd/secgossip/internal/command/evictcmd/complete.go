@@ -21,7 +21,7 @@ func completeRevocable(e *cli.Env) cobra.CompletionFunc {
 		switch {
 		case len(args) == 0:
 			kinds := []string{
-				"client\tonly the client of the name that follows", "node\tonly the host of the name that follows",
+				"client\tonly the client with the given name", "node\tonly the host with the given name",
 			}
 			return slices.Concat(kinds, e.ListMemberNames(unevictedStatuses...), listClientNames(e))
 		case len(args) > 1:

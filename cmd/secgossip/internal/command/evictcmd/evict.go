@@ -85,11 +85,11 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) erro
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		if c.isRecursive {
 			return problem.OldAgent.Wrap(
-				errors.New("that agent is older than this command, and does not record inviters"),
+				errors.New("that agent runs an older version, which does not record who invited whom"),
 				"upgrade secgossip there, or call another keeper with --rpc-addr")
 		}
 		if order.Kind == "" {
-			e.Warn("that agent is older than this command: for a client of this name, run it again with --client")
+			e.Warn("that agent runs an older version. If you mean a client, run the command again with --client")
 		}
 		return c.revokeOneKind(ctx, s)
 	}
@@ -108,7 +108,8 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) erro
 		return err
 	}
 	if answer.GetCallerStays() {
-		e.Warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it",
+		e.Warn(fmt.Sprintf("client %s stays valid, because you are using it for this command. "+
+			"Use another client to evict it",
 			term.SafeText(req.GetName())))
 	}
 	if c.verb() != secgossip.VerbUnban {
@@ -124,20 +125,22 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) erro
 func (c *revokeCommand) checkInvited(answer *secgossipv1.RevokeNameResponse) error {
 	name := term.SafeText(c.req.GetName())
 	isUnknown := rpcauth.IsInvitation(name) && !answer.GetHasInvitation() && c.verb() != secgossip.VerbUnban
-	where := problem.Do("repeat this at the upgraded keeper that printed the invitation, or find its hosts with {}",
+	where := problem.Do("run the command again against the keeper that created the invitation (it must be upgraded), "+
+		"or find those hosts with {}",
 		problem.Here("secgossip pki list"))
 	switch {
 	case c.isRecursive && isTokenName(name):
-		return problem.New(errors.New("only the token is revoked, because --with-invited needs the name of its client"),
+		return problem.New(errors.New("only the token was revoked, because --with-invited requires the client's name"),
 			"find that name with {}, and run {}",
 			problem.Here("secgossip pki list"), problem.Here("secgossip evict client NAME --with-invited"))
 	case isUnknown && c.isRecursive:
-		return problem.New(fmt.Errorf("%s is only closed, because its hosts are unknown here", name), "{}", where)
+		return problem.New(fmt.Errorf("%s was only closed, because this keeper does not know which hosts used it",
+			name), "{}", where)
 	case isUnknown:
-		c.e.Warn("{} is only closed, because its hosts are unknown here; {}", name, where)
+		c.e.Warn("{} was only closed, because this keeper does not know which hosts used it; {}", name, where)
 	case c.isRecursive && len(answer.GetInvited()) > 0 && answer.GetDone().GetCheck() == nil: // an older agent
-		return problem.New(fmt.Errorf("only %s is revoked, and the identities that it has invited stay valid: %s",
-			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "the agent's log has the reason"))),
+		return problem.New(fmt.Errorf("only %s was revoked, and the identities that it invited stay valid: %s",
+			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "see the agent's log for the reason"))),
 			"evict the identities that you do not trust one by one")
 	}
 	return nil
@@ -163,10 +166,11 @@ func warnOfEvictedKeeper(
 		e.Warn("{} was a keeper, and an attacker with its keys can undo this. "+
 			"If it was stolen, run {} with the root key",
 			req.GetName(), problem.Here("secgossip evict {1} --since TIME --via HOST", req.GetName()))
-		e.Warn("if it was only lost or retired, {} makes the eviction final. Run that before you reuse the name, "+
-			"and cancel it if its plan has a line \"returns\"",
+		e.Warn("if it was only lost or retired, run {} to make the eviction final before you reuse the name. "+
+			"Cancel that command if its plan contains a \"returns\" line",
 			problem.Here("secgossip evict {1} --via HOST", req.GetName()))
-		e.Warn("any other client on that host stays valid, such as operator on the first keeper. {} ends it",
+		e.Warn("any other client on that host stays valid, such as \"operator\" on the first keeper. "+
+			"To evict one, run {}",
 			problem.Here("secgossip evict client NAME"))
 		warnOfStrandedClients(ctx, e, s, req.GetName())
 	}
@@ -207,14 +211,15 @@ func showInvited(e *cli.Env, w io.Writer, view revokedView, name string) {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
-		fmt.Fprint(w, e.Hint("\n{} has invited these identities, which stay valid. "+
-			"Evict those that you do not trust, or all: {}\n",
+		fmt.Fprint(w, e.Hint("\n{} invited these identities, which stay valid. "+
+			"Evict any that you do not trust, or evict them all with {}\n",
 			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
 		term.WriteTable(w, enrollmentRows(view.Invitees))
 	}
 	if len(view.UnrecordedIdentities) > 0 {
-		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, "+
-			"or `pki issue` created them. If it was %s, evict them too.\n", term.SafeText(name))
+		fmt.Fprintf(w, "\nThere is no record of who invited these hosts and clients, because they were enrolled by "+
+			"an earlier version or created with `pki issue`. If %s invited them, evict them too.\n",
+			term.SafeText(name))
 		term.WriteTable(w, enrollmentRows(view.UnrecordedIdentities))
 	}
 }

@@ -46,8 +46,9 @@ func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	}
 	nodes := last.Rotation.Stolen.Nodes
 	names := lists.Convert(nodes, func(node homedir.ListedNode) string { return string(node.Name) })
-	fmt.Fprintf(w, "This rotation ends a theft. The new root key will keep only these hosts: %s. "+
-		"All other hosts, clients, values and bans end.\n", strings.Join(names, ", "))
+	fmt.Fprintf(w, "This rotation completes the recovery from a stolen root key. Only these hosts will stay: %s. "+
+		"All other hosts and clients will be locked out, and all values and bans will be cleared.\n",
+		strings.Join(names, ", "))
 	fmt.Fprintln(w, keepPlanText)
 	view.showInvitations(w)
 	view.showValues(w)

@@ -21,7 +21,7 @@ import (
 // A keeper revokes any name, because another keeper may have issued that name. After a typo, the intended
 // identity would stay valid. The functions in this file therefore warn of unknown names.
 
-const unknownNodeWarning = "no node {} has been a member here"
+const unknownNodeWarning = "this agent has no record of a host named {}"
 
 // markUnknown records that the name is unknown. In the warning, {} stands for the name and each command.
 func (view *revokedView) markUnknown(warning, name string, commands ...any) {
@@ -35,16 +35,17 @@ func (c *revokeCommand) checkName(view *revokedView, answer *secgossipv1.RevokeN
 	switch name := c.req.GetName(); {
 	case view.hasKeyOf(name):
 	case lacksInvitation:
-		view.markUnknown("{} is not open at this keeper. If it is open at another keeper, it is closed there", name)
+		view.markUnknown("{} is not open on this keeper. If it is open on another keeper, it will be closed there",
+			name)
 	case isTokenName(name) && !c.isHostOnly:
 		checkIssuedClient(c.e, view, name)
 	case !answer.GetUnknown():
 	case c.req.GetClient():
-		view.markUnknown("no client {} is known", name)
+		view.markUnknown("this agent has no record of a client named {}", name)
 	case c.isHostOnly:
 		view.markUnknown(unknownNodeWarning, name)
 	default:
-		view.markUnknown("no node {} has been a member here, and no such client is known", name)
+		view.markUnknown("this agent has no record of a host or client named {}", name)
 	}
 }
 
@@ -78,8 +79,8 @@ func checkIssuedClient(e *cli.Env, view *revokedView, name string) {
 	tokens := listIssuedTokens(e)
 	isIssuedHere := slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return pkicmd.IsNameOfToken(name, t) })
 	if !isIssuedHere && (view.check != nil || len(tokens) > 0) {
-		view.markUnknown("{} is not in {}, which lacks the tokens of other keepers and of earlier versions", name,
-			problem.Here("secgossip pki list"))
+		view.markUnknown("{} is not in {}, but that list omits tokens issued by other keepers or earlier versions",
+			name, problem.Here("secgossip pki list"))
 	}
 }
 
@@ -106,10 +107,10 @@ func hasRootBan(ctx context.Context, s *session.Session, name string) bool {
 // warnOfName prints the warnings about an unknown name, and about a lifted ban of the root key.
 func warnOfName(e *cli.Env, view revokedView, name string) {
 	if view.IsUnknown {
-		e.Warn("check the name: {}. The name is revoked anyway", view.unknownWarning)
+		e.Warn("check the name: {}. The name was revoked anyway", view.unknownWarning)
 	}
 	if view.LiftsRootBan {
-		e.Warn("the root key had signed this ban. If the ban must stay, run {}",
+		e.Warn("the ban that you lifted was signed with the root key. To restore it, run {}",
 			problem.Here("secgossip ban node {1} --root-file FILE", name))
 	}
 }

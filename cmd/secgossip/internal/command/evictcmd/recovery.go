@@ -86,7 +86,8 @@ func (c *recoveryCommand) recoverVia(ctx context.Context, request trustlist.Requ
 			remote.ListAgents = func() ([]homedir.Agent, error) { return listOwnAgents(c.e, laptop.Home) }
 			plan, err := trustlist.NewPlan(ctx, remote, request)
 			if errors.Is(err, homedir.ErrTheft) && !request.IsLaptop && view.Name == view.laptopClient {
-				return problem.New(err, "if this laptop was stolen, write: evict client {}", view.Name)
+				return problem.New(err, "if this laptop was stolen, run the command again as: evict client {}",
+					view.Name)
 			}
 			if err != nil {
 				return err
@@ -113,7 +114,7 @@ func (c *recoveryCommand) executePlan(
 	refusal := plan.Check()
 	if c.isDryRun {
 		if refusal != nil && len(plan.Undecided) == 0 { // the result names undecided nodes
-			c.e.Warn("the command signs nothing yet: {}; {}", refusal.Error(), session.HintOf(refusal))
+			c.e.Warn("without --dry-run, the command would fail: {}; {}", refusal.Error(), session.HintOf(refusal))
 		}
 		return show()
 	}
@@ -121,11 +122,11 @@ func (c *recoveryCommand) executePlan(
 		return refusal
 	}
 	if remote == nil {
-		c.e.Warn("if {} could log in to this host, as by ssh, press Ctrl-C and use another host: the "+
-			"attacker could read the root key", view.Name)
+		c.e.Warn("if {} could log in to this host, for example over ssh, press Ctrl-C and use another host. "+
+			"The attacker could read the root key here", view.Name)
 	}
 	if plan.NeedsNextRoot && !c.req.GetClient() {
-		c.e.Warn("the rotation of the root key has begun, so this list needs the passphrase of the new key")
+		c.e.Warn("a root key rotation is in progress, so this trust list requires the new key's passphrase")
 	}
 	order := trustlist.Order{
 		Reason:      c.req.GetReason(),

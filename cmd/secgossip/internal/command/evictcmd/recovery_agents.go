@@ -40,7 +40,7 @@ func (c *recoveryCommand) updateAgents(home homedir.Home, plan *trustlist.Plan, 
 		return nil // the confirmation has reported a broken client
 	}
 	for _, name := range plan.ListEndedAgents(agents) {
-		e.Warn("{} is an agent of this client, and has ended. Run {}",
+		e.Warn("{} is now locked out, but is still in this client's agent list. To remove it, run {}",
 			name, problem.Here("secgossip agents remove {1}", name))
 	}
 	keeper := cmp.Or(remote.Keeper, remote.Start.Agent)

@@ -37,26 +37,28 @@ func (c *recoveryCommand) isRequested(cmd *cobra.Command) bool {
 func (c *recoveryCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
 	for _, flag := range []string{"list", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
-			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s",
+			return theft, fmt.Errorf("%w: cannot use --%s when signing a trust list, "+
+				"which is for a stolen host and revokes all clients",
 				session.ErrUsage, flag)
 		}
 	}
 	if c.req.GetClient() && c.isHostOnly {
-		return theft, fmt.Errorf("%w: --client and --host: name one", session.ErrUsage)
+		return theft, fmt.Errorf("%w: cannot combine --client and --host", session.ErrUsage)
 	}
 	if c.newPassphrase.Path() != "" && !c.req.GetClient() {
-		return theft, fmt.Errorf("%w: only `evict client NAME --since TIME` makes a new root key", session.ErrUsage)
+		return theft, fmt.Errorf("%w: a new passphrase applies only to `evict client NAME --since TIME`, "+
+			"which creates a new root key", session.ErrUsage)
 	}
 	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
-		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES",
+		return theft, fmt.Errorf("%w: --dry-run previews a trust list, so it requires --since TIME or --stay NAMES",
 			session.ErrUsage)
 	}
 	if c.sinceFlag == "" && len(c.keptNodes) == 0 {
 		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", session.ErrUsage)
 	}
 	if len(c.req.GetReason()) > maxReason {
-		return theft, fmt.Errorf("%w: --reason of %d bytes: at most %d", session.ErrUsage, len(c.req.GetReason()),
-			maxReason)
+		return theft, fmt.Errorf("%w: --reason is %d bytes long, but the limit is %d",
+			session.ErrUsage, len(c.req.GetReason()), maxReason)
 	}
 	if theft.Name, err = pki.ParseName(args[0]); err != nil {
 		return theft, fmt.Errorf("%w: evict %.64q: %w", session.ErrUsage, args[0], err)

@@ -11,13 +11,14 @@ import (
 )
 
 const thiefHasSSHText = "Remove the stolen laptop's ssh key from all hosts. " +
-	"A host on which the thief was root needs its own eviction."
+	"If the attacker had root access to a host, evict that host separately."
 
 // checkStolenClient returns a usage error unless name is the client of this laptop.
 func (c *recoveryCommand) checkStolenClient(home homedir.Home, name pki.Name) error {
 	wrongPlace := problem.New(
 		fmt.Errorf("%w: a trust list is for a stolen host, or for a stolen laptop with the root key", session.ErrUsage),
-		"for another client, leave out --since and --stay. For that laptop, restore its backup, and add --via HOST")
+		"if that laptop was stolen, restore its backup and add --via HOST. "+
+			"To evict any other client, omit --since and --stay")
 	if c.via == "" {
 		return wrongPlace
 	}
@@ -30,8 +31,8 @@ func (c *recoveryCommand) checkStolenClient(home homedir.Home, name pki.Name) er
 	}
 	if token.Subject != name {
 		return problem.New(
-			fmt.Errorf("%w: the client of this home is %s, and not %s", session.ErrUsage, token.Subject, name),
-			"if the thief has the root key, name {}: that ends all clients. Otherwise run {}",
+			fmt.Errorf("%w: this home's client is %s, not %s", session.ErrUsage, token.Subject, name),
+			"if the attacker has the root key, specify {} instead, which revokes all clients. Otherwise run {}",
 			token.Subject, problem.Here("secgossip evict client {1}", name))
 	}
 	return newroot.CheckPassphraseFlags(home, c.root, c.newPassphrase)

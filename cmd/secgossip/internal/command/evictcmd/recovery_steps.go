@@ -119,14 +119,15 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 		hasNode = hasNode || cancelled.Kind == pki.KindNode.String()
 	}
 	view.showCancelled(w)
-	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Repeat those that you have ordered:")
+	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Redo the ones that you ordered yourself:")
 	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
 	switch {
 	case len(view.Undecided) > 0:
-		fmt.Fprintf(w, "An evicted host would return, so the command signs nothing yet: if the attacker has ordered "+
-			"that eviction, add --stay %[1]s. If you have, add --without %[1]s.\n", strings.Join(view.Undecided, ","))
+		fmt.Fprintf(w, "An evicted host would be let back in, so nothing is signed until you decide. "+
+			"If the attacker evicted it, add --stay %[1]s. If you did, add --without %[1]s.\n",
+			strings.Join(view.Undecided, ","))
 	case view.DryRun && hasNode:
-		fmt.Fprintln(w, "A host that returns gets the new gossip key. To keep it out, add --without NAME.")
+		fmt.Fprintln(w, "A host that is let back in gets the new gossip key. To keep it out, add --without NAME.")
 	}
 }
 
@@ -134,7 +135,8 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 func (view *recoveryView) showValues(w io.Writer) {
 	if view.since == "" {
 		if len(view.Values) > 0 {
-			fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each first:")
+			fmt.Fprintln(w, "The trust list clears all values. "+
+				"The attacker may have set these, so check each one before you restore it:")
 		}
 		for _, v := range view.Values {
 			fmt.Fprintf(w, "  %s\n", v.SetCommand())
@@ -153,12 +155,13 @@ func (view *recoveryView) showValues(w io.Writer) {
 	}
 	if len(commands) > 0 {
 		fmt.Fprintf(w,
-			"The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
+			"The trust list clears all values. These commands restore the last values from before --since:\n  %s\n",
 			strings.Join(commands, "\n  "))
 	}
 	if len(doubtful) > 0 {
-		fmt.Fprintf(w, "These values from before --since end, and their clients were evicted. "+
-			"Set a value again only if the attacker has ordered that eviction:\n  %s\n", strings.Join(doubtful, "\n  "))
+		fmt.Fprintf(w, "The trust list clears these values, which were set before --since by clients that were later "+
+			"evicted. Restore a value only if it was the attacker who evicted its client:\n  %s\n",
+			strings.Join(doubtful, "\n  "))
 	}
 	later := slices.DeleteFunc(slices.Clone(view.Values), func(v *eventcmd.ValueView) bool {
 		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safeValue safeValueView) bool {
@@ -166,7 +169,8 @@ func (view *recoveryView) showValues(w io.Writer) {
 		})
 	})
 	if len(later) > 0 {
-		fmt.Fprintln(w, "These values end. They may be from the attacker or an evicted client, so do not copy them:")
+		fmt.Fprintln(w, "The trust list clears these values. "+
+			"They may come from the attacker or an evicted client, so do not restore them:")
 	}
 	for _, v := range later {
 		fmt.Fprintf(w, "  # %s: %s\n", term.SafeText(v.Name), v.Describe()) // harmless if pasted into a shell

@@ -27,7 +27,7 @@ import (
 // any number of identities.
 const maxTheftRows = 20
 
-const keepPlanText = "Keep this plan. Run the commands in it only when the emergency is over."
+const keepPlanText = "Save this plan, but do not run its commands until the recovery is complete."
 
 // recoveryView is the JSON output of `evict --since` and `evict --stay`.
 type recoveryView struct {
@@ -118,12 +118,12 @@ func (view *recoveryView) asError() error {
 		missing = nil // the rotation has the later result
 	}
 	err := session.SilentNodesError(missing,
-		"no action needed: these hosts get the trust list from the first "+
-			"member they meet. Until then they may accept the attacker")
+		"no action needed: these hosts get the trust list as soon as they reach another host. "+
+			"Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
 		err = errors.Join(problem.New(
 			fmt.Errorf("%w: %s", session.ErrMembersTooOld, term.SafeText(strings.Join(view.OlderNodes, ", "))),
-			"upgrade secgossip there now, keepers first"), err)
+			"upgrade secgossip on these hosts now, keepers first"), err)
 	}
 	return err
 }
@@ -143,21 +143,23 @@ func (view *recoveryView) showPlan(w io.Writer, hasNewRoot bool) {
 	}
 	switch {
 	case !view.Correction:
-		fmt.Fprintln(w, "This is a new trust list. It ends all clients, open invitations, values and bans.")
+		fmt.Fprintln(w, "This is a new trust list. "+
+			"It revokes all clients and open invitations, and clears all values and bans.")
 	case view.ClientsEnded:
-		fmt.Fprintln(w, "This is a correction of the trust list. It ends a further key, and so all clients.")
+		fmt.Fprintln(w, "This is a correction of the trust list. "+
+			"It revokes one more key, so you must invite all clients again.")
 	default:
-		fmt.Fprintln(w, "This is a correction of the trust list. Clients that were invited since the first list stay. "+
-			"After a new theft, add --again.")
+		fmt.Fprintln(w, "This is a correction of the trust list. Clients invited since the first list stay valid. "+
+			"If there has been another theft, add --again.")
 	}
 	if view.NewKeeper {
-		fmt.Fprintf(w, "No keeper stays, so the root key will make %s a keeper.\n", view.node)
+		fmt.Fprintf(w, "No keeper stays, so %s will become a keeper.\n", view.node)
 	}
 	if view.isLaptop {
 		fmt.Fprintf(w, "Client %s will get a new key, and a new root key will replace the stolen key.\n", view.Name)
 	}
 	if view.isLaptop && hasNewRoot {
-		fmt.Fprintln(w, "An earlier command has made that new root key, and this command continues its work.")
+		fmt.Fprintln(w, "An earlier run already created the new root key. This run continues from there.")
 	}
 	if view.isRootStolen {
 		fmt.Fprintln(w, thiefHasSSHText)
@@ -173,7 +175,8 @@ func (view *recoveryView) showRootKey(w io.Writer, e *cli.Env) {
 	case view.isFinished:
 		newroot.ShowEndOfEmergency(e, w)
 	case view.isLaptop:
-		fmt.Fprintln(w, "The emergency is not over. Its last step will end all clients, values and bans again.")
+		fmt.Fprintln(w, "The recovery is not complete. "+
+			"Its last step will again revoke all clients and clear all values and bans.")
 	default:
 		fmt.Fprintln(w, e.Hint("The stolen root key still works. Run {} before you invite a host or a client.",
 			problem.Here("secgossip pki rotate --again")))
@@ -205,37 +208,41 @@ func (view *recoveryView) show(w io.Writer, e *cli.Env) {
 	}
 	switch {
 	case view.isRootStolen && view.isFinished:
-		fmt.Fprintln(w, "If a host that stays is the attacker's, evict it as guides/stolen.md describes.")
+		fmt.Fprintln(w, "If one of the remaining hosts belongs to the attacker, "+
+			"evict it as described in guides/stolen.md.")
 	case view.since == "":
-		fmt.Fprintln(w, "If a host that stays is the attacker's, run the command again without its name.")
+		fmt.Fprintln(w, "If one of the remaining hosts belongs to the attacker, "+
+			"remove it from --stay and run the command again.")
 	default:
-		fmt.Fprintf(w, "If a host that stays is the attacker's, run the command again with an earlier time than %s.\n",
+		fmt.Fprintf(w, "If one of the remaining hosts belongs to the attacker, "+
+			"run the command again with a time earlier than %s.\n",
 			view.since)
 	}
-	fmt.Fprintln(w, e.Hint("The hosts need some seconds to connect again and to change the gossip key: {}",
+	fmt.Fprintln(w, e.Hint("The hosts need a few seconds to reconnect and change the gossip key. "+
+		"To wait for them, run {}",
 		problem.Here("secgossip status --wait converged")))
 }
 
 func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
-	nodes := fmt.Sprintf("%d nodes stay", len(view.KeptNodes))
+	nodes := fmt.Sprintf("%d hosts stay", len(view.KeptNodes))
 	if len(view.KeptNodes) == 1 {
-		nodes = "1 node stays"
+		nodes = "1 host stays"
 	}
 	switch {
 	case view.DryRun && view.ClientsEnded:
-		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would end.\n", view.Name, nodes)
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would be revoked.\n", view.Name, nodes)
 	case view.DryRun:
-		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients that were invited since the first list stay.\n",
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients invited since the first list stay valid.\n",
 			view.Name, nodes)
 	case view.ClientsEnded:
-		fmt.Fprintf(w, "%s: evicted. %s. All clients ended.\n", view.Name, nodes)
+		fmt.Fprintf(w, "%s: evicted. %s. All clients were revoked.\n", view.Name, nodes)
 	default:
 		fmt.Fprintf(w,
-			"%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n",
+			"%s: evicted, and the trust list was corrected. %s. Clients invited since the first list stay valid.\n",
 			view.Name, nodes)
 	}
 	if view.ClientsEnded && view.isFinished {
-		fmt.Fprintln(w, e.Hint("All open invitations ended. {} creates a new one.",
+		fmt.Fprintln(w, e.Hint("All open invitations were revoked. To create a new one, run {}.",
 			problem.Here("secgossip invite NAME")))
 	}
 	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
@@ -247,20 +254,21 @@ func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
 	switch {
 	case view.via != "" && view.DryRun: // the plan names a new keeper
 	case view.via != "" && view.NewKeeper:
-		fmt.Fprintf(w, "No other keeper is left, so %s is a keeper now.\n", view.node)
+		fmt.Fprintf(w, "No other keeper is left, so %s is now a keeper.\n", view.node)
 	case view.NewKeeper && view.DryRun:
 		fmt.Fprintf(w, "No keeper stays, so this host, %s, would become a keeper.\n", view.node)
 	case view.NewKeeper:
-		fmt.Fprintf(w, "No other keeper is left, so this host, %s, is a keeper now.\n", view.node)
+		fmt.Fprintf(w, "No other keeper is left, so this host, %s, is now a keeper.\n", view.node)
 	}
 	switch {
 	case view.laptopClient != "" && !view.DryRun && view.isRootStolen && view.ClientsEnded:
-		fmt.Fprintln(w, e.Hint("This home's client, {}, has a new key. In files of signers, replace the stolen key "+
-			"with the line of {}.", view.laptopClient, problem.Here("secgossip pki signer")))
+		fmt.Fprintln(w, e.Hint("This home's client, {}, has a new key. "+
+			"In your signers files, replace the stolen key with the output of {}.",
+			view.laptopClient, problem.Here("secgossip pki signer")))
 	case view.laptopClient != "" && !view.DryRun:
-		fmt.Fprintf(w, "The root key has certified this home's client, %s, again.\n", view.laptopClient)
+		fmt.Fprintf(w, "Issued a new certificate for this home's client, %s, with the root key.\n", view.laptopClient)
 	case view.NewClient && view.hadClient:
-		fmt.Fprintln(w, "This host has a new client, operator. The former client is in client.old.")
+		fmt.Fprintln(w, "This host has a new client, operator. The previous client is in client.old.")
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
@@ -268,7 +276,7 @@ func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
 		return term.SafeText(identity.Name), identity.Keeper
 	})
 	if view.ClientsEnded && !view.NewKeeper && view.via == "" && !slices.Contains(keepers, string(view.node)) {
-		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n",
+		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client on a keeper, run the same command on %s.\n",
 			strings.Join(keepers, " or "))
 	}
 }
@@ -291,7 +299,7 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 	}
 	term.WriteTable(w, rows)
 	if len(all) > limit {
-		fmt.Fprintf(w, "and %d more; --json shows all\n", len(all)-limit)
+		fmt.Fprintf(w, "and %d more; use --json to see them all\n", len(all)-limit)
 	}
 }
 
@@ -316,11 +324,12 @@ func (view *recoveryView) showInvitations(w io.Writer) {
 		}
 	}
 	if len(invitations) > 0 {
-		fmt.Fprintf(w, "Some of these may be the attacker's. Invite only your own.\n"+
-			"First move the old home of a host away. A client enrolls again in its current home:\n  %s\n",
+		fmt.Fprintf(w, "Some of these may belong to the attacker. Invite only your own.\n"+
+			"On a host, move the old home out of the way first. A client can enroll again in its current home:\n  %s\n",
 			strings.Join(invitations, "\n  "))
 	}
 	if view.ClientsEnded {
-		fmt.Fprintln(w, "Clients that this host has not seen end too, such as those on keepers. They are in no table.")
+		fmt.Fprintln(w, "The trust list also revokes clients that this host has not seen, such as those on keepers. "+
+			"They are not listed here.")
 	}
 }

@@ -41,18 +41,19 @@ func (c *revokeCommand) judgeRevocation(
 		})
 		return problem.New(fmt.Errorf("these identities stay valid: %s: %s",
 			strings.Join(slices.Compact(names), ", "), term.SafeText(check.GetRefusal())),
-			"repeat the command at a keeper, or end each identity with {}, which depends on no date",
+			"run the command again against a keeper, or lock out each identity with {}, "+
+				"which works regardless of dates",
 			problem.OnKeeper("secgossip ban NAME"))
 	case c.isRecursive && check.GetIsPartial():
 		return errors.Join(view.asError(), problem.New(
-			fmt.Errorf("invited identities may stay valid, because the list of enrollments is partial%.0w",
+			fmt.Errorf("invited identities may stay valid, because the enrollment list is incomplete%.0w",
 				session.ErrNotReached),
-			"only a trust list ends all clients: see {}", problem.Here("secgossip help evict")))
+			"to revoke all clients, you must sign a trust list: see {}", problem.Here("secgossip help evict")))
 	case (c.isRecursive || isUnknown) && len(check.GetSilent()) > 0:
 		return errors.Join(view.asError(), problem.New(
 			fmt.Errorf("identities may stay valid, because these keepers did not answer: %s%.0w",
 				term.SafeText(strings.Join(check.GetSilent(), ", ")), session.ErrNotReached),
-			"repeat the command when they are back and upgraded. If a keeper is gone for good, run {}",
+			"run the command again when they are back and upgraded. If a keeper is gone for good, run {}",
 			problem.OnKeeper("secgossip evict {1}", term.SafeText(check.GetSilent()[0]))))
 	}
 	return view.asError()
@@ -65,16 +66,17 @@ func (c *revokeCommand) warnOfRemainders(view revokedView) {
 		e.Warn("not checked: {}", gap)
 	}
 	if len(view.SilentKeepers) > 0 {
-		e.Warn("cannot list the hosts and clients that {} has invited through {}: status warns until this keeper "+
-			"has checked them. If it has an older version, run this again later",
+		e.Warn("cannot list the hosts and clients that {} invited through {}. `status` shows a warning until this "+
+			"keeper has checked them. If the other keeper runs an older version, run the command again later",
 			name, term.SafeText(strings.Join(view.SilentKeepers, ", ")))
 	}
 	if view.check.GetClientStays() && !view.IsUnknown {
-		e.Warn("client {} stays valid. {} ends it", name, problem.Here("secgossip evict client {1}", name))
+		e.Warn("client {} stays valid. To evict it, run {}", name, problem.Here("secgossip evict client {1}", name))
 	}
 	for _, r := range view.Revocations {
 		if r.Name == c.req.GetName() && r.Verb == secgossip.VerbEvict && r.IssuedBefore.Sub(r.IssuedAt) > time.Second {
-			e.Warn("the name {} is free from {} UTC", name, r.IssuedBefore.Add(time.Second).UTC().Format(time.DateTime))
+			e.Warn("you can reuse the name {} from {} UTC",
+				name, r.IssuedBefore.Add(time.Second).UTC().Format(time.DateTime))
 			return
 		}
 	}
@@ -84,19 +86,20 @@ func (c *revokeCommand) warnOfRemainders(view revokedView) {
 func (view *revokedView) listUnchecked() (gaps []string) {
 	check := view.check
 	if check == nil {
-		return []string{"the effect, because that agent is older, or no longer accepts this client"}
+		return []string{"whether the revocation took effect, " +
+			"because that agent runs an older version or no longer accepts this client"}
 	}
 	if check.GetLacksEnrollments() {
 		gaps = append(gaps, "the enrollments, because that agent is not a keeper")
 	}
 	if len(check.GetSilent()) > 0 {
-		gaps = append(gaps, "the latest enrollments of "+term.SafeText(strings.Join(check.GetSilent(), ", ")))
+		gaps = append(gaps, "the latest enrollments on "+term.SafeText(strings.Join(check.GetSilent(), ", ")))
 	}
 	if check.GetIsPartial() {
-		gaps = append(gaps, "the enrollments that an overflow of their list has dropped")
+		gaps = append(gaps, "the enrollments that were dropped because the list was full")
 	}
 	if check.GetLacksToken() {
-		gaps = append(gaps, "this token, because only the keeper that has issued it can check it")
+		gaps = append(gaps, "this token, because only the keeper that issued it can check it")
 	}
 	return gaps
 }
@@ -113,13 +116,13 @@ func mergeChecks(node, client *secgossipv1.RevocationCheck) *secgossipv1.Revocat
 // asError returns the error for the exit code.
 func (view *revokedView) asError() error {
 	err := session.SilentNodesError(view.MissingNodes,
-		"nodes that come back learn of it from the first member they meet. Until then, a keeper among them can still "+
-			"issue identities: if it runs but is cut off, close its ports")
+		"these hosts find out as soon as they reach another host. Until then, "+
+			"a keeper among them can still issue identities, so close its ports if it is running but cut off")
 	if len(view.AcceptedBy) > 0 {
 		err = errors.Join(problem.New(
 			fmt.Errorf("%w: %s", session.ErrIssuerAccepted, term.SafeText(strings.Join(view.AcceptedBy, ", "))),
-			"upgrade secgossip there: until then, an attacker with that keeper's key can add hosts through these "+
-				"members"), err)
+			"upgrade secgossip on these hosts. "+
+				"Until then, an attacker with that keeper's key can add hosts through them"), err)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ import (
 // The host of --via may be stolen. Its agent can drop a revocation and report success, and the host can claim the name
 // of another node. So the laptop asks each of its agents, whose names TLS has verified.
 
-var errLacksRevocation = errors.New("it lacks the revocation")
+var errLacksRevocation = errors.New("it does not have the revocation")
 
 // confirmAtKeepers checks the result of a command with --via. It returns session.ErrNotReached if an agent lacks the
 // revocation, or if the cluster has other keepers than the host of --via and none of them confirms the revocation.
@@ -90,6 +90,6 @@ func (r *rootRevocation) awaitRevocation(ctx context.Context, agent homedir.Agen
 
 func (r *rootRevocation) explainUnconfirmed(reason string) error {
 	return problem.New(fmt.Errorf("the result rests on the word of %s: %s%.0w", r.via, reason, session.ErrNotReached),
-		"repeat the command when another keeper answers, and name that keeper by --rpc-addr. "+
-			"{} shows which agents answer", problem.Here("secgossip agents"))
+		"when another keeper is reachable, run the command again and select that keeper with --rpc-addr. "+
+			"To see which agents are reachable, run {}", problem.Here("secgossip agents"))
 }

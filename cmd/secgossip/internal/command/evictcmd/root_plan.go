@@ -12,8 +12,8 @@ import (
 
 // showPlan prints the items that the root key will sign. Call it before the prompt for the passphrase.
 func showPlan(e *cli.Env, host *via.Host, lines []rootplan.Line) {
-	fmt.Fprintf(e.Stderr, "The root key will sign this plan. %s has supplied the records, and may have omitted some. "+
-		"Its dates cannot be verified.\n", host.Destination)
+	fmt.Fprintf(e.Stderr, "The root key will sign this plan. %s supplied the records, and may have omitted some. "+
+		"The dates in those records cannot be verified.\n", host.Destination)
 	header := []string{"PLAN", "KIND", "NAME", "KEY", "SIGNATURE"}
 	term.WriteTable(e.Stderr, term.TableOf(header, lines, func(line rootplan.Line) []string {
 		key, signature := "any", "NOT VERIFIED"

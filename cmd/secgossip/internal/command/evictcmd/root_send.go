@@ -61,18 +61,18 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	if clientErr != nil {
 		effect := problem.Do("a client called {} stays valid, if it exists", req.GetName())
 		if r.verb() == secgossip.VerbUnban {
-			effect = problem.Do("the ban of the client {} stays", req.GetName())
+			effect = problem.Do("client {} stays banned", req.GetName())
 		}
 		e.Warn("{}: {}. Call a keeper with {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
 			problem.OnKeeper("secgossip {1} {2} --client", r.verb(), req.GetName()))
 	}
 	r.warnOfReturnedKeepers(former)
 	if r.verb() == secgossip.VerbEvict && !view.IsUnknown {
-		e.PrintText("If %s was stolen, add --since.", req.GetName())
+		e.PrintText("If %s was stolen, run the command again with --since.", req.GetName())
 	}
 	invitedErr := r.checkInvited(client)
 	if r.isRecursive && clientErr != nil {
-		invitedErr = problem.New(fmt.Errorf("the identities that %s has invited stay valid", req.GetName()),
+		invitedErr = problem.New(fmt.Errorf("the identities that %s invited stay valid", req.GetName()),
 			"call a keeper with {}",
 			problem.OnKeeper("secgossip {1} client {2} --with-invited", r.verb(), req.GetName()))
 	}
@@ -86,10 +86,11 @@ func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) e
 		isPlanned := func(line rootplan.Line) bool { return line.Kind != "client" && line.Name == one.GetName() }
 		if r.isTarget(one.GetKeeper()) && !one.GetClient() && !slices.ContainsFunc(r.plan, isPlanned) {
 			return problem.New(
-				fmt.Errorf("this would cancel the revocation of %q by %s, which the records lack",
+				fmt.Errorf("this would cancel the revocation of %q by %s, because it is missing from the records",
 					one.GetName(), r.req.GetName()),
-				"nothing was revoked; use the plain {}, or name a member with current records by --via. "+
-					"After a theft, use --since", problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
+				"nothing was revoked; run {} without the root key, "+
+					"or use --via with a host whose records are up to date. After a theft, use --since",
+				problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 		}
 	}
 	return nil
@@ -112,9 +113,10 @@ func (r *rootRevocation) checkUnverifiedLines(
 			continue
 		}
 		return problem.New(
-			fmt.Errorf("neither a signature nor the called agent supports the line `%s %s %s` from the records of %s",
+			fmt.Errorf("cannot verify the plan entry `%s %s %s` from %s: no signature backs it, "+
+				"and the agent that was called cannot confirm it",
 				line.Action, line.Kind, term.SafeText(line.Name), r.via),
-			"nothing was revoked; name the host of that agent by --via, or use the plain {}. "+
+			"nothing was revoked; use --via with that agent's host, or run {} without the root key. "+
 				"After a theft, use --since", problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 	}
 	return nil
@@ -195,8 +197,8 @@ func (r *rootRevocation) warnOfReturnedKeepers(former []*secgossipv1.Revocation)
 		if hasBan(former, pki.KindNode, name) {
 			verb = secgossip.VerbBan
 		}
-		r.e.Warn("{} had revoked keeper {}, which is valid again. If that revocation was right, run {}, "+
-			"which also ends any later host of this name", r.req.GetName(), term.SafeText(name),
+		r.e.Warn("{} had revoked keeper {}, which is now valid again. To lock it out again, run {}. "+
+			"That also locks out any newer host with the same name", r.req.GetName(), term.SafeText(name),
 			problem.Here("secgossip {1} node {2}", verb, term.SafeText(name)).Map(r.addRootFlags))
 	}
 }

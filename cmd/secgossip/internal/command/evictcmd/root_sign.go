@@ -34,7 +34,7 @@ func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	e, req := c.e, c.req
 	if req.GetClient() {
 		return problem.New(
-			fmt.Errorf("%w: the root key signs no revocation of a single client", session.ErrUsage),
+			fmt.Errorf("%w: cannot revoke a single client with the root key", session.ErrUsage),
 			"leave out --via, --root-file and --passphrase-file. If the laptop with the root key was stolen, run {}",
 			problem.Here("secgossip evict client {1} --since TIME --via HOST", req.GetName()))
 	}
@@ -49,7 +49,7 @@ func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	isRefused := errors.Is(err, secgossip.ErrRevoke)
 	switch {
 	case isRefused && c.via == "" && home.HasClientAlone():
-		return problem.New(err, "this home has no records of the cluster: name a member by --via")
+		return problem.New(err, "this home has no cluster records, so specify one of the cluster's hosts with --via")
 	case isRefused && c.verb() == secgossip.VerbUnban && !c.isHostOnly:
 		return e.CallAgent(ctx, c.revokeName) // the node has no ban, but the client may have a ban
 	case err != nil:
@@ -109,8 +109,8 @@ func (r *rootRevocation) signPlan(
 ) error {
 	for _, line := range r.plan {
 		if line.Action == rootplan.Returns {
-			r.e.Warn("keeper {} returns with this plan, because {} has revoked it. "+
-				"To keep it out, stop before the passphrase, and run {}. If you just did, repeat this in a minute",
+			r.e.Warn("this plan lets keeper {} back in, because it was {} that revoked it. To keep it out, stop "+
+				"before you enter the passphrase, and run {}. If you just did that, try this command again in a minute",
 				term.SafeText(line.Name), r.req.GetName(),
 				problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))
 		}
@@ -138,7 +138,7 @@ func (r *rootRevocation) orderAgents(all []homedir.Agent) []homedir.Agent {
 	for _, agent := range all {
 		switch {
 		case r.isTarget(agent.Node) && len(all) > 1:
-			r.e.Warn("{} is an agent of this client. After its eviction, run {}",
+			r.e.Warn("{} is in this client's agent list. After the eviction, run {}",
 				agent.Node, problem.Here("secgossip agents remove {1}", agent.Node))
 		case r.via != "" && agent.Node == r.viaNode:
 			last = append(last, agent)

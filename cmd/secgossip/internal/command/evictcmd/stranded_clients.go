@@ -26,7 +26,7 @@ func warnOfStrandedClients(ctx context.Context, e *cli.Env, s *session.Session, 
 			names = append(names, client.GetName())
 		}
 	}
-	fix := problem.Do("For each, run {} and {}", problem.Here("secgossip evict client NAME"),
+	fix := problem.Do("For each one, run {} and then {}", problem.Here("secgossip evict client NAME"),
 		problem.Here("secgossip invite client NAME --grant GRANT"))
 	if len(names) == 0 {
 		e.Warn("a client of {} needs a new invitation if it has neither fired an event nor called another keeper",

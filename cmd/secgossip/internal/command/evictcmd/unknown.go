@@ -28,7 +28,7 @@ const minKeyDigits = 8
 func (c *revokeCommand) showLikelyCommand(view revokedView) {
 	next := problem.Do("Find the name with {}.", c.suggestList())
 	if _, err := pki.ParseName(view.SimilarName); err == nil { // a host must not put a flag into the command
-		next = problem.Do("Do you mean {}?", c.buildCommandFor(view.SimilarName))
+		next = problem.Do("Did you mean {}?", c.buildCommandFor(view.SimilarName))
 	}
 	if c.e.JSON {
 		c.e.Warn("nothing known was locked out. {}", next)
@@ -81,12 +81,12 @@ func (c *revokeCommand) checkTokenOrKey(ctx context.Context, s *session.Session)
 		return nil
 	case holder >= 0:
 		kind, holderName := known[holder].Kind, term.SafeText(known[holder].Name)
-		return problem.New(fmt.Errorf("nothing has changed for %s %s: %.80q holds its key, but %s needs a name",
+		return problem.New(fmt.Errorf("nothing has changed for %s %s: %.80q refers to its key, but %s expects a name",
 			kind, holderName, name, verb), "run {}", problem.Here("secgossip {1} {2} {3}", verb, kind, holderName))
 	case isTokenName(name) && (err != nil || len(id) != len(rpcauth.Token{}.ID)):
 		return problem.New(
-			fmt.Errorf("no token can have the ID %.80q, because an ID has 32 hexadecimal digits", digits),
-			"take the ID from the column TOKEN of {}. If that column is empty, run {}",
+			fmt.Errorf("invalid token ID %.80q: expected 32 hexadecimal digits", digits),
+			"copy the ID from the TOKEN column of {}. If that column is empty, run {}",
 			problem.Here("secgossip pki list"), problem.Here("secgossip {1} client NAME", verb))
 	}
 	return nil

@@ -84,8 +84,8 @@ func warnOfStoppedMembers(ctx context.Context, e *cli.Env, s *session.Session, v
 			m.GetState() == string(secgossip.StateAway) && !slices.Contains(view.ConfirmedNodes, m.GetName())
 	})
 	if len(stopped) > 0 {
-		e.Warn("these agents are stopped, and learn of it from the first member they meet: " + strings.Join(stopped,
-			", "))
+		e.Warn("these agents are stopped, and will find out as soon as they reach another host: " +
+			strings.Join(stopped, ", "))
 	}
 }
 
@@ -105,10 +105,10 @@ func showRevoked(
 		defer setupcmd.ShowClosedInvitations(e, w, view.ClosedInvitations)
 		state := view.describeState(req)
 		if view.Epoch == 0 {
-			fmt.Fprintf(w, "%s: %s. A keeper makes a new gossip key now.\n", term.SafeText(req.GetName()), state)
+			fmt.Fprintf(w, "%s: %s. A keeper is now creating a new gossip key.\n", term.SafeText(req.GetName()), state)
 			return
 		}
-		fmt.Fprintf(w, "%s: %s. Epoch %d (%s) is in use.\n",
+		fmt.Fprintf(w, "%s: %s. Gossip key %d (%s) is in use.\n",
 			view.subjectText(req.GetName()), state, view.Epoch, term.SafeText(view.Fingerprint))
 		writeNodeStates(w, stateRows("confirmed", view.ConfirmedNodes), stateRows("not reached", view.MissingNodes))
 		showInvited(e, w, view, req.GetName())

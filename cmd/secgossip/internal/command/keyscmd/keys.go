@@ -41,8 +41,9 @@ func newRotateCmd(e *cli.Env) *cobra.Command {
 
 // errTypedKey is returned if a user handles a gossip key as in Serf. It omits the argument, which may be a secret.
 var errTypedKey = problem.New(
-	fmt.Errorf("%w: gossip keys are made by keepers and never typed, copied or shown", session.ErrUsage),
-	"{} makes the first one, {} the next", problem.Here("secgossip init"), problem.Here("secgossip keys rotate"))
+	fmt.Errorf("%w: gossip keys are created by keepers, and are never typed, copied or shown", session.ErrUsage),
+	"to create the first key, run {}. To replace it, run {}",
+	problem.Here("secgossip init"), problem.Here("secgossip keys rotate"))
 
 func newKeysInstallCmd(e *cli.Env) *cobra.Command {
 	return configureRotationCmd(e, &cobra.Command{
@@ -86,7 +87,8 @@ func configureRotationCmd(e *cli.Env, cmd *cobra.Command, req *secgossipv1.Rotat
 		for _, text := range args {
 			number, err := strconv.ParseUint(text, 10, 64)
 			if err != nil || number == 0 {
-				return fmt.Errorf("%w: epoch %q: want a number from `keys list`", session.ErrUsage, text)
+				return fmt.Errorf("%w: invalid gossip key %q: expected a number from `keys list`",
+					session.ErrUsage, text)
 			}
 			req.Epoch = number
 		}
@@ -121,17 +123,18 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 	for summary == nil {
 		message, err := stream.Receive()
 		if errors.Is(err, io.EOF) {
-			return errors.New("the agent ended the rotation without a result")
+			return errors.New("the agent did not report the result of the rotation")
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
 			return problem.NotKeeper.Wrap(err,
 				"if a rotation is under way, wait for it. "+
-					"Otherwise call a keeper with a correct clock, with --rpc-addr")
+					"Otherwise use --rpc-addr to call a keeper whose clock is correct")
 		}
 		isLate := errors.Is(err, context.DeadlineExceeded) || connect.CodeOf(err) == connect.CodeDeadlineExceeded
 		if hasProgress && isLate {
-			return problem.New(fmt.Errorf("%w: the rotation has not ended within %s", session.ErrNotReached, e.Timeout),
-				"it continues without this command; {} shows the key of each host",
+			return problem.New(fmt.Errorf("%w: the rotation did not finish within %s",
+				session.ErrNotReached, e.Timeout),
+				"the rotation continues in the background. To see which key each host uses, run {}",
 				problem.Here("secgossip keys status"))
 		}
 		if err != nil {
@@ -156,7 +159,7 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		DurationMS: summary.GetDurationMs(),
 	}
 	if !req.GetDryRun() {
-		e.RecordChange("epoch %d was %s", view.Epoch, rotationStepVerb(req.GetStep()))
+		e.RecordChange("gossip key %d was %s", view.Epoch, rotationStepVerb(req.GetStep()))
 	}
 	err = e.PrintResult(view, func(w io.Writer) {
 		for _, name := range view.MissingNodes {
@@ -171,7 +174,7 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		term.WriteTable(w, rows)
 	})
 	return cmp.Or(err, session.SilentNodesError(view.MissingNodes,
-		"a host that is off fetches the key when it is back. If a host is alive, {} shows why it has not followed",
+		"a host that is down fetches the key when it comes back. If a host is alive, run {} to see why it is behind",
 		problem.Here("secgossip status")))
 }
 
@@ -194,7 +197,7 @@ func describeKeyChange(e *cli.Env, w io.Writer, v summaryView, step secgossipv1.
 		fmt.Fprint(w, e.Hint("{} is installed on {}. Activate it with {}.\n",
 			key, hosts, problem.Here("secgossip keys use")))
 	case step == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
-		fmt.Fprintf(w, "Gossip key %d is deleted on %s.\n", v.Epoch, hosts)
+		fmt.Fprintf(w, "Deleted gossip key %d on %s.\n", v.Epoch, hosts)
 	case v.IsRemoved:
 		fmt.Fprintf(w, "%s is in use on %s. They have dropped the old key.\n", key, hosts)
 	default:

@@ -28,7 +28,7 @@ func newResealCmd(e *cli.Env) *cobra.Command {
 			}
 			to.PassphraseFile = passphrase.Path()
 			if err := to.Check(); err != nil || machine == to.Set() {
-				return fmt.Errorf("%w: name one of --to-machine, --to-passphrase-file and --to-identity-file",
+				return fmt.Errorf("%w: specify exactly one of --to-machine, --to-passphrase-file or --to-identity-file",
 					session.ErrUsage)
 			}
 			unlock, dir, err := pkiflag.KeySourceOf(home, from)
@@ -44,9 +44,9 @@ func newResealCmd(e *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			e.RecordChange("the files of %s/node were sealed with the %s", home, with)
+			e.RecordChange("the key files in %s/node were encrypted with the %s", home, with)
 			return e.PrintResult(map[string]string{"home": string(home), "sealed_with": with}, func(w io.Writer) {
-				fmt.Fprintf(w, "The files of %s/node are sealed with the %s now. ", home, with)
+				fmt.Fprintf(w, "Encrypted the key files in %s/node with the %s. ", home, with)
 				describeUnlock(w, to)
 			})
 		}),
@@ -66,8 +66,8 @@ func describeUnlock(w io.Writer, to homedir.Unlock) {
 		setting, file = "unlock-identity-file", to.IdentityFile
 	}
 	if !to.Set() {
-		fmt.Fprintln(w, "The agent needs no setting for that: "+
-			"take unlock-passphrase-file and unlock-identity-file out of config.yaml.")
+		fmt.Fprintln(w, "The agent finds this key automatically, "+
+			"so remove unlock-passphrase-file and unlock-identity-file from config.yaml.")
 		return
 	}
 	fmt.Fprintf(w,

@@ -87,9 +87,9 @@ func newKeysStatusCmd(e *cli.Env) *cobra.Command {
 
 func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 	if v.PrimaryEpoch == 0 {
-		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
+		fmt.Fprintln(w, "No gossip key yet. The agent will fetch it as soon as it reaches another host.")
 	} else {
-		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, term.SafeText(v.Fingerprint),
+		fmt.Fprintf(w, "Gossip key %d (%s) has been in use for %s.\n", v.PrimaryEpoch, term.SafeText(v.Fingerprint),
 			scalar.FormatDuration(time.Duration(max(v.AgeSeconds, 0))*time.Second))
 	}
 	if v.Signer != "" {
@@ -97,16 +97,18 @@ func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 			term.SafeText(audit.DescribeEpochReason(v.Reason)))
 	}
 	if v.NextEpoch > 0 {
-		fmt.Fprintf(w, "A rotation has begun: epoch %d is installed, and not in use yet.\n", v.NextEpoch)
+		fmt.Fprintf(w, "A rotation is in progress: gossip key %d is installed, but not in use yet.\n", v.NextEpoch)
 	}
 	switch {
 	case v.Keeper == "":
 		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
 	case v.IsKeeper:
-		fmt.Fprintf(w, "This keeper, %s, replaces a key after %s. The shortest interval of any keeper wins.\n",
+		fmt.Fprintf(w, "This keeper, %s, rotates the key every %s. "+
+			"If keepers have different intervals, the shortest applies.\n",
 			term.SafeText(v.Node), scalar.FormatDuration(time.Duration(v.RotateEveryS)*time.Second))
 	case v.Node != "":
-		fmt.Fprintf(w, "%s is no keeper, so its rotate-every has no effect. Keepers such as %s show their interval.\n",
+		fmt.Fprintf(w, "%s is not a keeper, so its rotate-every setting has no effect. "+
+			"To see the interval, ask a keeper such as %s.\n",
 			term.SafeText(v.Node), term.SafeText(v.Keeper))
 	default:
 		fmt.Fprintf(w, "%s is the acting keeper.\n", term.SafeText(v.Keeper))

@@ -48,11 +48,12 @@ func (r *rootRotation) checkOrder(home homedir.Home, order homedir.ReplaceRootOp
 	}
 	if _, err := os.Stat(r.newPassphrase.FileToCreate); r.newPassphrase.FileToCreate != "" && err != nil {
 		return problem.New(
-			fmt.Errorf("%w: the root key was replaced before, so this line would make no key for %q",
+			fmt.Errorf("%w: the root key was already replaced, "+
+				"so this command would not create a key for the passphrase file %q",
 				session.ErrUsage, r.newPassphrase.FileToCreate),
-			"nothing was changed; to make another root key, add --again")
+			"nothing was changed; to create another root key, add --again")
 	}
-	r.e.Warn("this command only confirms the earlier rotation. For another new root key, add --again")
+	r.e.Warn("this command only confirms the earlier rotation. To replace the root key once more, add --again")
 	return nil
 }
 

@@ -149,7 +149,7 @@ func (r *rootRotation) spreadRootKey(
 	r.OnProgress = newroot.NewProgress(r.e)
 	members, missing, err := r.ReplaceRoot(ctx, s, next)
 	if r.Stage == rootkey.Replaced && !next.IsEarlier {
-		r.e.RecordChange("the root was replaced")
+		r.e.RecordChange("the root key was replaced")
 		defer r.AskForBackup()
 	}
 	switch {
@@ -159,6 +159,6 @@ func (r *rootRotation) spreadRootKey(
 		return newroot.NewView(next.Trust, members, missing), rootkey.NewFollowersError(missing)
 	}
 	return newroot.NewView(next.Trust, members, missing), session.SilentNodesError(missing,
-		"both roots are trusted: repeat the command when these hosts are back, or add --without NAME. "+
-			"An ordinary host then follows later, but a keeper must be issued again")
+		"both root keys are trusted for now. Run the command again when these hosts are back, or skip them with "+
+			"--without NAME. An ordinary host catches up later, but a skipped keeper needs its issuing key renewed")
 }

@@ -22,14 +22,14 @@ func (r *rootRotation) continueEmergency(ctx context.Context, home homedir.Home,
 	result, err := r.executeLastList(ctx, home, eviction)
 	view := newroot.ViewOfReplacement(result)
 	if result != nil && result.IsFinished {
-		r.e.RecordChange("the root was replaced")
+		r.e.RecordChange("the root key was replaced")
 		return errors.Join(err, r.e.PrintResult(view, func(w io.Writer) {
 			view.Show(w)
 			newroot.ShowEndOfEmergency(r.e, w)
 		}))
 	}
 	if err != nil && ctx.Err() != nil {
-		err = problem.New(errors.New("interrupted; the thief may still have access"), "type the same command again")
+		err = problem.New(errors.New("interrupted; the attacker may still have access"), "run the same command again")
 	}
 	err = trustlist.ExplainOtherRoot(trustlist.AddRepetition(err, eviction))
 	if result == nil {
@@ -54,8 +54,9 @@ func (r *rootRotation) executeLastList(
 	}
 	defer last.Close()
 	if evicted := last.RemoveEvicted(); len(evicted) > 0 {
-		r.e.Warn("these hosts were evicted after the trust list, and stay out: {}", strings.Join(evicted, ", "))
-		r.e.Warn("if the thief has evicted a host, press Ctrl-C, and add --stay NAME to {}", eviction)
+		r.e.Warn("these hosts were evicted after the trust list was signed, and stay locked out: {}",
+			strings.Join(evicted, ", "))
+		r.e.Warn("if the attacker evicted one of them, press Ctrl-C, and add --stay NAME to {}", eviction)
 	}
 	if err := evictcmd.ShowLastList(ctx, r.e.Stderr, last); err != nil {
 		return nil, err
