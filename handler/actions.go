@@ -88,8 +88,9 @@ func (a *sharedAction) awaitFreshOutcome(
 	case <-run.doneCh:
 		return run.report.Outcome
 	case <-ctx.Done():
-		return action.NotCompleted(fmt.Sprintf("its handler stopped waiting. "+
-			"The action is killed at its timeout of %s, and may then be half done", scalar.FormatDuration(limit)))
+		return action.NotCompleted(fmt.Sprintf("the handler stopped waiting for it. "+
+			"The action will be killed if it reaches its %s timeout, which may leave it half done",
+			scalar.FormatDuration(limit)))
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // These are the fixes for an action whose program another user could replace.
 const (
 	moveProgramHint = "move the program to a folder that only root can change, such as /usr/local/sbin, " +
-		"and name that path in the action"
+		"and use the new path in the action"
 	runAsOwnerHint = "if the program belongs to an application, set the action's `user` to its owner. Otherwise " +
 		moveProgramHint
 	narrowWritableHint = "if the program belongs to an application, remove that path from `writable`, or run the " +
@@ -53,7 +53,7 @@ func (c Config) checkActionsNotWritable(s Spec) error {
 				})
 				if i >= 0 {
 					err := fmt.Errorf(
-						"action %q: its program %q lies in the writable path %q: a handler could rewrite it",
+						"action %q: a handler could overwrite its program %q, which is inside the writable path %q",
 						name, program, other.Settings.Writable[i])
 					problems = append(problems, problem.WithFix(err, narrowWritableHint))
 				}
@@ -117,7 +117,7 @@ func checkFirstProgram(line actionLine) error {
 	}
 	for _, p := range programs {
 		if p.isFirst && !filepath.IsAbs(p.path) {
-			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), "write an absolute path")
+			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), "use an absolute path")
 		}
 		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -87,10 +87,10 @@ func resultOfAction(report action.Report, e Event) Result {
 	// A waiting client receives the notes, but neither the error nor the exit code.
 	switch {
 	case report.Ending == action.TimedOut && e.isQueryExpired():
-		result.Notes = append(result.Notes, timeoutNote(e, false))
+		result.Notes = append(result.Notes, queryTimeoutNote)
 	case report.Ending == action.TimedOut:
-		result.Notes = append(result.Notes, "the action was killed at its time limit, and may be half done; "+
-			"check that before you run it again. Its timeout can be up to 1h")
+		result.Notes = append(result.Notes, "the action timed out and may be half done, "+
+			"so check before you run it again. You can raise its `timeout` up to 1h")
 	case !result.Done():
 		result.Notes = append(result.Notes, "the action failed: "+result.formatFailure())
 	}

@@ -135,7 +135,7 @@ func TestRefusedActionBlocksNoOtherReload(t *testing.T) {
 	writer.Settings.Writable = []string{dir}
 	specs := []Spec{newActionSpec(t, KindUser, "true; ~/../../../../.."+dir+"/tool"), writer}
 	r, _ := launchJobs(t, Config{Specs: specs[:1], Patient: true})
-	if _, err := r.Reload(specs, Settings{}); !strings.Contains(fmt.Sprint(err), "could rewrite") {
+	if _, err := r.Reload(specs, Settings{}); !strings.Contains(fmt.Sprint(err), "could overwrite") {
 		t.Errorf("with a new writable path: got %v, want a refusal", err)
 	}
 	r, _ = launchJobs(t, Config{Specs: specs, Patient: true})

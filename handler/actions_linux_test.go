@@ -115,8 +115,8 @@ func TestActionsThatOthersCouldChangeAreRefused(t *testing.T) {
 		loose:                    "chmod",
 		"nice " + loose + ";":    "chmod",
 		"/no/such/program x":     "no such file",
-		"./reload.sh":            "write an absolute path",
-		given:                    "a handler could rewrite it",
+		"./reload.sh":            "use an absolute path",
+		given:                    "a handler could overwrite its program",
 		" ":                      "is not a command",
 		"cat " + out + "; exit":  "",
 		"systemctl reload proxy": "",
@@ -184,7 +184,7 @@ func TestReloadThatLetsAHandlerRewriteAnActionIsRefused(t *testing.T) {
 	asks.Settings.Actions = map[string]string{"reload": given}
 	r := launch(t, Config{Specs: []Spec{asks, writes}})
 	writes.Settings.Writable = []string{given}
-	if _, err := r.Reload([]Spec{asks, writes}, Settings{}); err == nil || !strings.Contains(err.Error(), "a handler could rewrite it") {
+	if _, err := r.Reload([]Spec{asks, writes}, Settings{}); err == nil || !strings.Contains(err.Error(), "a handler could overwrite its program") {
 		t.Errorf("got %v, want that it is refused", err)
 	}
 }
@@ -195,7 +195,7 @@ func TestReloadOfAnotherHandlerFixesAnAction(t *testing.T) {
 	asks, writes := everyEvent("true"), everyEvent("false")
 	asks.Settings.Actions, writes.Settings.Writable = map[string]string{"reload": given}, []string{given}
 	r := launch(t, Config{Specs: []Spec{asks, writes}, Patient: true})
-	if got := r.Stats()[0].Degraded; !strings.Contains(got, "a handler could rewrite it") {
+	if got := r.Stats()[0].Degraded; !strings.Contains(got, "a handler could overwrite its program") {
 		t.Errorf("degraded: %q, want the reason", got)
 	}
 	writes.Settings.Writable = nil

@@ -67,7 +67,7 @@ func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
 		return
 	}
 	a.firstFailure = cmp.Or(a.firstFailure, name)
-	text := fmt.Sprintf("action %q: exit code %d; the log of the agent has its output", name, outcome.ExitCode)
+	text := fmt.Sprintf("action %q: exit code %d; see the agent's log for its output", name, outcome.ExitCode)
 	if outcome.Problem != "" {
 		text = fmt.Sprintf("action %q: %s", name, outcome.Problem)
 	}

@@ -35,7 +35,7 @@ func passSiteScript(a action.Action, account action.Account, home string) (actio
 	for _, word := range listLiteralWords(a.Line) {
 		if isInHome(word, home) && !hasAccess(account, home, canExecute) {
 			return a, problem.WithFix(fmt.Errorf("user %q cannot reach %q in the agent's home", a.User, word),
-				"write the path of a script as the first word of `run`, and move the other commands into that script")
+				"start `run` with the path of a script, and move the other commands into that script")
 		}
 	}
 	return a, nil
@@ -55,7 +55,7 @@ func checkSiteScript(path string, account action.Account) error {
 	}
 	script.Close()
 	if !hasAccess(account, path, canRead|canExecute) {
-		return problem.WithCommand(fmt.Errorf("user %q may not read and execute %q", account.Name, path),
+		return problem.WithCommand(fmt.Errorf("user %q needs permission to read and execute %q", account.Name, path),
 			"chmod a+rx {1}", path)
 	}
 	return nil

@@ -76,11 +76,11 @@ func (r *Runner) describeEarlierRunLocked(w *worker, value Event) string {
 	if len(runs) == 0 {
 		return ""
 	}
-	run, subject := runs[0], "an earlier run with another name"
+	run, subject := runs[0], "an earlier run with a different name"
 	if run.event.isEventOrValue() && run.event.Name == value.Name {
 		subject = fmt.Sprintf("the earlier run for %.64q", run.event.Payload)
 	}
-	return fmt.Sprintf("waits for %s, which began at %s", subject, run.begin.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("waiting for %s, which started at %s", subject, run.begin.UTC().Format(time.RFC3339))
 }
 
 // describeLaterRun describes an active run for an event with the name of value and a different payload. It
@@ -89,7 +89,8 @@ func (w *worker) describeLaterRun(value Event) string {
 	for _, run := range w.active.listRuns() {
 		e := run.event
 		if e.Kind == KindUser && e.Name == value.Name && len(e.Payload) > 0 && !slices.Equal(e.Payload, value.Payload) {
-			return fmt.Sprintf("a run for %.64q is active since %s", e.Payload, run.begin.UTC().Format(time.RFC3339))
+			return fmt.Sprintf("a run for %.64q has been active since %s",
+				e.Payload, run.begin.UTC().Format(time.RFC3339))
 		}
 	}
 	return ""

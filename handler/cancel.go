@@ -11,7 +11,7 @@ import (
 // two cannot lose a cancellation.
 
 // errCancelled is the error of a run that a later value or event has ended.
-var errCancelled = errors.New("cancelled: a later value or event has replaced it")
+var errCancelled = errors.New("cancelled: replaced by a later value or event")
 
 // shouldCancel reports whether the event or value later must end or prevent the run for e. It returns false
 // for equal payloads, so that two clients that deploy the same release both succeed.

@@ -105,7 +105,7 @@ func TestValueNamesTheRunThatItWaitsForUntilAReloadAddsCancel(t *testing.T) {
 	deliver(r, deployValue("hang", 1))
 	awaitActiveOutput(t, r, "hang")
 	deliver(r, deployValue("good", 2))
-	if got := r.ValueProgress(deployValue("good", 2)).OtherRun; !strings.Contains(got, `run for "hang", which began`) {
+	if got := r.ValueProgress(deployValue("good", 2)).OtherRun; !strings.Contains(got, `run for "hang", which started`) {
 		t.Errorf("got the reason %q, want the text and the start of the earlier run", got)
 	}
 	spec.Settings.Cancel = true

@@ -66,8 +66,9 @@ func (p program) checkProgram() error {
 	switch {
 	case p.isFirst && !filepath.IsAbs(p.path):
 		return problem.WithFix(
-			fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own", p.path),
-			"write an absolute path")
+			fmt.Errorf("%q: the command starts with a relative path, but handlers run in an empty temporary folder",
+				p.path),
+			"use an absolute path")
 	case !filepath.IsAbs(p.path):
 		return nil
 	case !p.isDirect:
@@ -91,7 +92,7 @@ func checkNotWorldWritable(path string) error {
 		info, err := os.Stat(part)
 		if err == nil && info.Mode()&0o002 != 0 && info.Mode()&os.ModeSticky == 0 {
 			return &UnsafeError{
-				Part: part, Problem: fmt.Sprintf("can be written to by everybody (mode %04o)", info.Mode().Perm()),
+				Part: part, Problem: fmt.Sprintf("can be written to by anyone (mode %04o)", info.Mode().Perm()),
 				Fix: "chmod o-w " + shell.Quote(part),
 			}
 		}

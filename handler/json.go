@@ -126,7 +126,7 @@ func (e *jsonEvent) checkText() error {
 	}
 	for _, t := range texts {
 		if label, text := t[0], t[1]; !utf8.ValidString(text) {
-			return fmt.Errorf("%s %q is not UTF-8 and cannot be put into JSON", label, text)
+			return fmt.Errorf("%s %q is not valid UTF-8, so it cannot be encoded as JSON", label, text)
 		}
 	}
 	return nil

@@ -7,13 +7,15 @@ import (
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 // limit is a resource limit that a run can reach. The kernel reports most limits only to the program, so they
 // are recognized by the error messages of shells, language runtimes and the C library.
 type limit struct {
-	resource, pronoun  string
+	resource           string
 	setting            string
+	extraHint          string // follows the advice to raise the setting
 	errorPattern       func() *regexp.Regexp
 	signal             syscall.Signal                           // signal that the kernel sends at this limit, or 0
 	isReportedByKernel func(reached sandbox.ReachedLimits) bool // reads the kernel's counter; nil if there is none
@@ -24,28 +26,29 @@ const signalFileTooLarge syscall.Signal = 25
 
 var limits = []limit{
 	{
-		resource: "memory", pronoun: "it", setting: "memory",
+		resource: "memory", setting: "memory",
 		errorPattern: pattern.New(`(?im)cannot allocate memory|\bout of memory\b|insufficient memory|not enough memory|MemoryError\b|\bbad_alloc\b|\bENOMEM\b|` +
 			`memory exhausted|os::commit_memory|could not reserve enough space|GC heap initialization failed`),
 		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Memory },
 	},
 	{
 		// A thread that gets no memory for its stack causes the same messages.
-		resource: "processes or threads", pronoun: "them", setting: "processes, and memory if it has few,",
+		resource: "process and thread", setting: "processes",
+		extraHint: ", and also `memory` if it starts only a few threads",
 		errorPattern: pattern.New(`(?im)can(?:'t|not) start new thread|can(?:'t|not) fork|unable to create (?:new )?native thread|pthread_create.*(?:fail|unavailable)|` +
 			`failed to create new OS thread|(?:fork|clone|thread|process|spawn)\S* .*(?:resource temporarily unavailable|\bEAGAIN\b)|(?s:fork.{0,200}\[Errno 11\])`),
 		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Processes },
 	},
 	{
-		resource: "open files", pronoun: "them", setting: "open-files",
+		resource: "open file", setting: "open-files",
 		errorPattern: pattern.New(`(?i)too many open files|\bEMFILE\b|Error loading java\.security file`),
 	},
 	{
-		resource: "bytes in one file", pronoun: "them", setting: "file-size",
+		resource: "file size", setting: "file-size",
 		errorPattern: pattern.New(`(?i)file too large|file size limit exceeded|\bEFBIG\b`), signal: signalFileTooLarge,
 	},
 	{
-		resource: "in the temporary folder", pronoun: "it", setting: "scratch-size",
+		resource: "temporary folder size", setting: "scratch-size",
 		errorPattern: pattern.New(
 			`(?i)secgossip-run-.*no space left on device|no space left on device.*secgossip-run-`),
 		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Scratch },
@@ -65,12 +68,16 @@ func (e Event) isQueryExpired() bool { return !e.Deadline.IsZero() && !time.Now(
 
 // timeoutNote returns the note for a run that timed out. The note explains how to allow more time, unless
 // the run had a refusal. Many programs retry a refused operation forever.
-func timeoutNote(e Event, hadRefusal bool) string {
+func timeoutNote(e Event, timeout time.Duration, hadRefusal bool) string {
 	if hadRefusal {
-		return "killed: its time was over; fix the refusal first, because the program may have waited for that operation"
+		return "timed out; fix the blocked operation first, because the program may have been waiting for it"
 	}
 	if e.isQueryExpired() {
-		return "killed: the time of the query was over; to allow more, ask it with a longer --timeout"
+		return queryTimeoutNote
 	}
-	return "killed: its time was over; to allow more, set timeout in its entry of handlers, or handler-timeout for all"
+	return "timed out after " + scalar.FormatDuration(timeout) +
+		"; raise this handler's `timeout`, or `handler-timeout` for all handlers"
 }
+
+// queryTimeoutNote is the note for a run that was killed at the deadline of its query.
+const queryTimeoutNote = "the query timed out; to allow more time, run it again with a longer --timeout"

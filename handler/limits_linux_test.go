@@ -108,7 +108,7 @@ func TestRunNamesTheSettingOfTheLimitThatItHasReached(t *testing.T) {
 			spec := everyEvent(row.line)
 			spec.Settings = row.own
 			r := runConfig(t, Config{Specs: []Spec{spec}}, Event{Kind: KindUser, Name: "x"})
-			if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, " set "+setting) {
+			if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, "raise its `"+setting+"`") {
 				t.Errorf("exit %d, %v, %s: notes %q", r.ExitCode, r.Err, r.Stderr, notes)
 			}
 		})

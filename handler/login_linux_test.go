@@ -50,7 +50,7 @@ func TestGroupsOfTheUserNeedTheirSetting(t *testing.T) {
 	}
 	program, event := script(t, "id -G; cat "+file), Event{Kind: KindUser, Name: "x"}
 	got := runOnce(t, program, Settings{User: "deploy"}, event)
-	const note = `groups of its user ("docker"): if the access depends on such a group, set groups: yes`
+	const note = "its user's groups (\"docker\"); if it needs one of them, set `groups: yes`"
 	if got.Stdout.String() != "54321\n" || !strings.Contains(strings.Join(got.Notes, "\n"), note) {
 		t.Errorf("without the setting: got %q and the notes %q, want only the primary group and %q", got.Stdout, got.Notes, note)
 	}

@@ -24,8 +24,8 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 	var settings []string
 	if path, owner := findOtherOwner(files, spec.Settings.User); owner != "" {
 		settings = append(settings, "user: "+owner)
-		notes = append(notes, fmt.Sprintf("%q belongs to another user; to run as that user, set user: %s in its "+
-			"entry of handlers", path, owner))
+		notes = append(notes, fmt.Sprintf(
+			"%q belongs to another user; to run as that user, set `user: %s` for this handler", path, owner))
 	}
 	if !spec.LacksEntry {
 		return notes
@@ -35,22 +35,24 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 		settings = append(settings, "writable: ["+quoteList(paths)+"]")
 	}
 	settings = append(settings, listRefusedSettings(e, r)...)
-	format := "its entry, for a new file in config.d: handlers: [{name: %s, %s}]"
+	format := "handlers: [{name: %s, %s}]"
 	if needsRootPattern().Match(r.Stderr.Bytes()) || noSuchProcessPattern().Match(r.Stderr.Bytes()) {
 		settings = append(settings, "actions: [NAME]")
-		format = "its entry, for a new file in config.d: {actions: {NAME: 'COMMAND'}, handlers: [{name: %s, %s}]}"
+		format = "{actions: {NAME: 'COMMAND'}, handlers: [{name: %s, %s}]}"
 	}
 	if len(settings) > 0 {
-		notes = append(notes, fmt.Sprintf(format, filepath.Base(spec.Name), strings.Join(settings, ", ")))
+		entry := fmt.Sprintf(format, filepath.Base(spec.Name), strings.Join(settings, ", "))
+		notes = append(notes, "to allow this, save the following as a new .yaml file in config.d: "+entry)
 	}
 	if slices.ContainsFunc(paths, func(path string) bool { return findExistingPart(path) != path }) {
-		notes = append(notes, "a writable path must exist, so first create it for the handler's user, or name its folder")
+		notes = append(notes, "a writable path must exist, so create it first and give it to the handler's user, "+
+			"or list its parent folder instead")
 	}
 	return notes
 }
 
 // actionGuideNote follows the entry for refused work. It has no action to paste, because an action has no sandbox.
-const actionGuideNote = `if this job needs no payload, it can be an action instead, which has no sandbox; ` +
+const actionGuideNote = `if this job needs no payload, you can run it as an action, without a sandbox; ` +
 	`first read "Turn a handler into an action" in docs/guides/handlers.md`
 
 // couldStartAction reports whether e is an event or a query of a client, and has no payload.
@@ -70,8 +72,8 @@ func listRefusedSettings(e Event, r sandbox.Result) (settings []string) {
 		settings = append(settings, "timeout: LIMIT")
 	}
 	for _, limit := range limits {
-		if key, _, _ := strings.Cut(limit.setting, ","); limit.isReached(r) {
-			settings = append(settings, key+": LIMIT")
+		if limit.isReached(r) {
+			settings = append(settings, limit.setting+": LIMIT")
 		}
 	}
 	return settings

@@ -90,7 +90,7 @@ func TestEntryExtendsNoDeadlineOfAQuery(t *testing.T) {
 	for remaining, want := range map[time.Duration]bool{-time.Second: false, time.Hour: true} {
 		query := Event{Kind: KindQuery, Deadline: time.Now().Add(remaining)}
 		notes := entryNotes(Spec{Name: "job", LacksEntry: true}, query, sandbox.Result{Err: ErrTimeout}, nil)
-		got := strings.Join(append(notes, timeoutNote(query, false)), "\n")
+		got := strings.Join(append(notes, timeoutNote(query, DefaultTimeout, false)), "\n")
 		if strings.Contains(got, "timeout: LIMIT") != want || strings.Contains(got, "--timeout") == want {
 			t.Errorf("%v before the deadline: got %q, want the setting instead of the flag: %t", remaining, got, want)
 		}

@@ -20,25 +20,28 @@ var knownRefusals = []struct {
 	{
 		pattern.New(`(?im)^(?:.* )?(?:postdrop|sendmail|exim4?|mailx?): .*(?:permission denied|read-only file system|operation not permitted)|` +
 			`(?:create|open) spool file .*permission denied`),
-		"refused: the mail queue, because set-gid and set-uid programs gain no rights; " +
-			"to send mail, define the command under actions, and call `secgossip action NAME` instead",
+		"cannot write to the mail queue, because setuid and setgid have no effect in the sandbox; to send mail, " +
+			"define the command under `actions`, and call `secgossip action NAME` instead",
 	},
 	{
 		pattern.New(`detected dubious ownership|unsafe repository`),
-		"refused: a repository of another user; to use it, set user to its owner. If root owns it, use an action. " +
+		"the repository belongs to another user; set `user` to its owner. If root owns it, use an action. " +
 			"If a web server reads its files, begin the script with `umask 022`",
 	},
 	{
 		pattern.New(`(?s)_multiprocessing\.SemLock\(.{0,200}\[Errno (?:13|30)\]|lack of access to /dev/shm`),
-		"refused: shared memory for the multiprocessing of Python; to allow it, name /dev/shm in writable (handler-writable)",
+		"the sandbox blocked the shared memory that Python's multiprocessing needs; " +
+			"add /dev/shm to `writable` or `handler-writable`",
 	},
 	{
 		pattern.New(`Failed to create temporary directory.*ansible\.cfg`),
-		"refused: the temporary folder of Ansible; to allow it, name .ansible in the home of the handler's user in writable (handler-writable)",
+		"cannot create Ansible's temporary folder; add the full path of the handler user's ~/.ansible to `writable` " +
+			"or `handler-writable`",
 	},
 	{
 		pattern.New(`(?s)(?:Permission denied|Read-only file system|AccessDeniedException).{0,1000}\bjava\.(?:io\.File|nio\.file\.Files)\.createTemp`),
-		"refused: a temporary file of Java, which ignores TMPDIR; start java with -Djava.io.tmpdir=$TMPDIR, or name the folder in writable (handler-writable)",
+		"cannot create a temporary file, because Java ignores TMPDIR; start java with -Djava.io.tmpdir=$TMPDIR, " +
+			"or add the folder to `writable` or `handler-writable`",
 	},
 }
 
@@ -57,38 +60,41 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 		}
 	}
 	if line := findRefusalWithoutPath(r); isReadError(line) {
-		notes = append(notes, "refused: a file whose full path the program did not print; "+readHint)
+		notes = append(notes, "access to a file was denied, but the program did not print its full path; "+readHint)
 	} else if line != nil {
-		notes = append(notes, "refused: a file whose full path the program did not print; to write there, add its folder to writable (handler-writable)")
+		notes = append(notes, "access to a file was denied, but the program did not print its full path; "+
+			"to allow writing, add its folder to `writable` or `handler-writable`")
 	}
 	if len(notes) == 0 {
 		return nil
 	}
 	if groups := omittedGroups(); len(groups) > 0 {
 		notes = append(notes,
-			fmt.Sprintf("without the groups of its user (%s): if the access depends on such a group, "+
-				"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
+			fmt.Sprintf("the handler ran without its user's groups (%s); if it needs one of them, "+
+				"set `groups: yes` for this handler, or `handler-groups: yes` for all handlers", quoteList(groups)))
 	}
 	return notes
 }
 
 // readHint is the fix for a file that a run could not read or execute.
-const readHint = "to read or run it, give the handler's user permission in its mode"
+const readHint = "if the handler's user needs to read or run the file, check its permissions"
 
 // formatNote returns the note with the fix for a refused file.
 func (f refusedFile) formatNote() string {
 	switch {
 	case socketPathPattern().MatchString(f.path):
-		return fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
-			"and groups: yes (handler-user, handler-groups)", f.path)
+		return fmt.Sprintf("access to the socket %q was denied; set `user` to a member of the socket's group, "+
+			"and set `groups: yes`. For all handlers, use `handler-user` and `handler-groups`", f.path)
 	case f.isRead:
-		return fmt.Sprintf("refused: %q; %s. If the handler has the setting readable, add the path there",
+		return fmt.Sprintf("access to %q was denied; %s. If the handler has a `readable` list, add the path to it",
 			f.path, readHint)
 	case f.isRemoval:
-		return fmt.Sprintf("refused: a removal in %q; to allow it, add that folder to writable (handler-writable)",
+		return fmt.Sprintf(
+			"the handler is not allowed to delete files in %q; add that folder to `writable` or `handler-writable`",
 			f.chooseWritablePath())
 	}
-	return fmt.Sprintf("refused: %q; to write there, add it to writable, or start the agent with %s; %s",
+	return fmt.Sprintf(
+		"access to %q was denied; to allow writing, add it to `writable`, or start the agent with %s; %s",
 		f.path, "--handler-writable="+shell.Quote(f.path), readHint)
 }
 
@@ -106,7 +112,7 @@ func replacementNotes(stderr Output, writable []string) (notes []string) {
 		}
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			notes = append(notes, fmt.Sprintf("only the file %q is writable; to replace it, as sed -i and mv do, "+
-				"name its folder in writable (handler-writable), which must be a folder of the handler's own", path))
+				"add its folder to `writable` or `handler-writable`. The folder must be the handler's own", path))
 		}
 	}
 	return notes

@@ -17,17 +17,17 @@ func TestNotesDescribeRefusedWork(t *testing.T) {
 	fixture.SkipIfShort(t)
 	closed := write(t, filepath.Join(folder(t), "closed"), "", 0o444)
 	for name, row := range map[string]struct{ handler, want string }{
-		"write that is refused": {"echo x >> " + closed + "; true", `refused: "` + closed + `"`},
-		"file that is replaced": {"sed -i d " + closed + "; true", `refused: "` + filepath.Dir(closed) + "/sed"},
-		"job in the background": {"sleep 1000 >/dev/null 2>&1 & echo started", `ended with the run: "sleep"`},
-		"file in the folder":    {"echo x > state", `removed with the temporary folder: "state"`},
-		"service":               {"echo 'Failed to reload x.service: Interactive authentication required.' >&2", "refused: work as root; to let the agent do it, define the command under actions"},
-		"another user":          {"echo 'Password: su: System error' >&2", "refused: work as root"},
-		"signal to a service":   {"kill -HUP 999999; true", "refused: signals to processes that the run did not start"},
-		"list of addresses":     {"echo 'Cannot open netlink socket: Operation not permitted' >&2", "refused: the network"},
-		"memory":                {"echo 'fork: Cannot allocate memory' >&2", "refused: more memory; to allow it, set memory"},
-		"path of a script":      {"echo 'Permission denied at /srv/add line 2.' >&2", "refused: a file whose full path the program did not print"},
-		"connection of bash":    {"echo 'bash: line 1: /dev/tcp/127.0.0.1/80: Operation not permitted' >&2", "refused: the network"},
+		"write that is refused": {"echo x >> " + closed + "; true", `access to "` + closed + `" was denied`},
+		"file that is replaced": {"sed -i d " + closed + "; true", `access to "` + filepath.Dir(closed) + "/sed"},
+		"job in the background": {"sleep 1000 >/dev/null 2>&1 & echo started", `background processes were killed when the handler exited: "sleep"`},
+		"file in the folder":    {"echo x > state", `files left in the temporary folder were deleted: "state"`},
+		"service":               {"echo 'Failed to reload x.service: Interactive authentication required.' >&2", "handlers cannot run commands as root; define the command under `actions`"},
+		"another user":          {"echo 'Password: su: System error' >&2", "handlers cannot run commands as root"},
+		"signal to a service":   {"kill -HUP 999999; true", "a handler can only signal processes that it started"},
+		"list of addresses":     {"echo 'Cannot open netlink socket: Operation not permitted' >&2", "the sandbox blocked network access"},
+		"memory":                {"echo 'fork: Cannot allocate memory' >&2", "the handler reached its memory limit; raise its `memory` setting"},
+		"path of a script":      {"echo 'Permission denied at /srv/add line 2.' >&2", "access to a file was denied, but the program did not print its full path"},
+		"connection of bash":    {"echo 'bash: line 1: /dev/tcp/127.0.0.1/80: Operation not permitted' >&2", "the sandbox blocked network access"},
 		"complaint":             {"echo odd >&2", ""},
 		"nothing":               {"echo x", ""},
 	} {

@@ -12,7 +12,7 @@ func TestFirstNoteNamesTheSettingThatAProgramNeeds(t *testing.T) {
 		"postdrop: warning: mail_queue_enter: create file maildrop/123.4: Permission denied": "actions",
 		"mail: /tmp/mail.RsXXXXaBcDeF: Permission denied":                                    "actions",
 		"dial unix /var/run/docker.sock: connect: permission denied":                         "groups: yes",
-		"fatal: detected dubious ownership in repository at '/srv/site'":                     "set user to its owner",
+		"fatal: detected dubious ownership in repository at '/srv/site'":                     "set `user` to its owner",
 		"fatal: could not read Username for 'https://example.org': No such device":           "home: yes",
 		"error: current-context is not set":                                                  "home: yes",
 		"tar: src: Cannot mkdir: Permission denied":                                          "writable",

@@ -124,7 +124,7 @@ func (q *queryRuns) noteResult(r Result) {
 		return
 	case r.answer == nil:
 		q.logger.Warn("handler output exceeds 1 MiB and is not sent as the answer to the query", "program", r.Program)
-		q.noteEndedRun(r.Event, "its output has more than 1 MiB")
+		q.noteEndedRun(r.Event, "its output is larger than 1 MiB")
 		return
 	}
 	q.mu.Lock()
@@ -140,9 +140,9 @@ func (q *queryRuns) noteResult(r Result) {
 func (r Result) describeFailure() string {
 	switch {
 	case errors.Is(r.Err, ErrTimeout):
-		return "ended by its time limit"
+		return "it timed out"
 	case errors.Is(r.Err, ErrClosed):
-		return "ended with the agent"
+		return "the agent shut down"
 	case !r.Started:
 		return "it could not start"
 	case r.signal != 0:

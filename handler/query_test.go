@@ -28,7 +28,7 @@ func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 		"the first output counts":              {2, []Result{printed("a"), printed("b")}, []string{"a"}},
 		"one that printed nothing is none":     {2, []Result{printed(""), printed("b")}, []string{"b"}},
 		"one that failed is none":              {2, []Result{failed, printed("b")}, []string{"b"}},
-		"one that printed too much failed":     {1, []Result{long}, []string{"its output has more than 1 MiB"}},
+		"one that printed too much failed":     {1, []Result{long}, []string{"its output is larger than 1 MiB"}},
 		"when all have ended without, none":    {2, []Result{printed(""), printed("")}, []string{"none"}},
 		"one failure is no answer":             {2, []Result{failed, printed("")}, []string{"exit code 1"}},
 		"while one runs nothing is said":       {2, []Result{failed}, nil},

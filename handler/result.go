@@ -13,12 +13,12 @@ import (
 )
 
 // ErrLate is returned if a handler did not run because the deadline of the query had passed.
-var ErrLate = errors.New("not run: the time of the query is over")
+var ErrLate = errors.New("not run: the query had already timed out")
 
 // Config.OnDrop receives these errors if a handler will never run for a queued event.
 var (
 	// ErrDropped is returned if the handler's queue overflowed.
-	ErrDropped = fmt.Errorf("not run: %w", errors.New("the queue of the handler was full"))
+	ErrDropped = fmt.Errorf("not run: %w", errors.New("the handler's queue was full"))
 	// ErrRemoved is returned if a reload removed the handler.
 	ErrRemoved = fmt.Errorf("not run: %w", errors.New("the handler was removed"))
 )

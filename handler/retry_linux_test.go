@@ -83,7 +83,7 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 }
 
 func TestTooManyHandlersAreRefused(t *testing.T) {
-	if _, err := New(Config{Specs: make([]Spec, maxHandlers+1), Patient: true}); err == nil || !strings.Contains(err.Error(), "at most 1024") {
+	if _, err := New(Config{Specs: make([]Spec, maxHandlers+1), Patient: true}); err == nil || !strings.Contains(err.Error(), "the limit is 1024") {
 		t.Errorf("got %v, want the limit", err)
 	}
 }

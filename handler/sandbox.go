@@ -98,8 +98,8 @@ func explainMissingShell(title string, err error) error {
 		return err
 	}
 	return problem.WithFix(
-		fmt.Errorf("handler %q is a command line, and there is no %s to run it: %w", title, sandbox.Shell, err),
-		"name a program by its path alone, without arguments")
+		fmt.Errorf("handler %q is a command line, but there is no %s to run it: %w", title, sandbox.Shell, err),
+		"specify only the program's path, without arguments")
 }
 
 // checkClient checks that the handler's client home exists and does not overlap the agent's private paths. It
@@ -112,8 +112,9 @@ func (s Spec) checkClient(private []string) error {
 	if slices.ContainsFunc(private, func(path string) bool {
 		return sandbox.IsPathWithin(client, path) || sandbox.IsPathWithin(path, client)
 	}) {
-		return problem.WithFix(fmt.Errorf("handler %q: client %q is the agent's own", s.title(), client),
-			"{}, with a DIR that belongs to the handler's user",
+		return problem.WithFix(fmt.Errorf("handler %q: client %q overlaps the agent's private files",
+			s.title(), client),
+			"create a separate client with {}, where DIR belongs to the handler's user",
 			problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR"))
 	}
 	if _, err := os.Stat(filepath.Join(client, "client")); err != nil {

@@ -90,7 +90,7 @@ func TestProgramOfACommandLineIsChecked(t *testing.T) {
 		}
 	}
 	for line, want := range map[string]string{
-		program + " x": "chmod go-w", "/no/such/program x": "no such file", "./handler.sh x": "write an absolute path",
+		program + " x": "chmod go-w", "/no/such/program x": "no such file", "./handler.sh x": "use an absolute path",
 	} {
 		_, err := New(Config{Specs: []Spec{everyEvent(line)}, ScratchRoot: folder(t)})
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -170,7 +170,7 @@ func TestHandlerWithAClientFindsItsHome(t *testing.T) {
 		}
 	}
 	for client, want := range map[string]string{
-		secret + "/client": "the agent's own", filepath.Dir(secret): "the agent's own", own + "/client": "pki issue client", "/nowhere": "no such file",
+		secret + "/client": "the agent's private files", filepath.Dir(secret): "the agent's private files", own + "/client": "pki issue client", "/nowhere": "no such file",
 	} {
 		_, err := New(Config{Specs: []Spec{everyEvent("true")}, Settings: Settings{Client: client}, Private: []string{secret}, ScratchRoot: folder(t)})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -223,7 +223,7 @@ func (s Settings) Check() error {
 	}
 	within := func(key string, ok bool, value, least, most any) {
 		if !ok {
-			note(key, "%v: from %v to %v", value, least, most)
+			note(key, "%v: must be between %v and %v", value, least, most)
 		}
 	}
 	if s.Timeout < 0 {
@@ -238,10 +238,10 @@ func (s Settings) Check() error {
 	within("file-size", s.FileSize >= sandbox.MinFileSize && s.FileSize <= maxFileSize, s.FileSize, "1KiB", "64GiB")
 	within("scratch-size", s.ScratchSize >= sandbox.MinScratchSize && s.ScratchSize <= maxMemory, s.ScratchSize, "1MiB", "64GiB")
 	if s.Input != InputSerf && s.Input != InputJSON {
-		note("input", "%q: it is %q or %q", s.Input, InputSerf, InputJSON)
+		note("input", "%q: must be %q or %q", s.Input, InputSerf, InputJSON)
 	}
 	if s.Sandbox != Strict && s.Sandbox != Reduced {
-		note("sandbox", "%q: it is %q or %q", s.Sandbox, Strict, Reduced)
+		note("sandbox", "%q: must be %q or %q", s.Sandbox, Strict, Reduced)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Actions)) {
 		if err := action.CheckName(name); err != nil {

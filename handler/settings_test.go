@@ -75,7 +75,7 @@ func TestAllInvalidSettingsAreReported(t *testing.T) {
 // An image made FROM scratch has no shell.
 func TestCommandLineWithoutAShellNamesTheFix(t *testing.T) {
 	missing := fmt.Errorf("open /bin: %w", fs.ErrNotExist)
-	if err := explainMissingShell("backup", missing); !errors.Is(err, missing) || !strings.Contains(err.Error(), "; fix: name a program by its path alone") {
+	if err := explainMissingShell("backup", missing); !errors.Is(err, missing) || !strings.Contains(err.Error(), "; fix: specify only the program's path") {
 		t.Errorf("got %v", err)
 	}
 	if other := errors.New("another"); explainMissingShell("backup", other) != other {

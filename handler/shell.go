@@ -64,7 +64,8 @@ func newCommandLineParser() *commandLineParser {
 
 func parseShellSyntax(line string) (*syntax.File, error) {
 	if len(line) > maxLine {
-		return nil, fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
+		return nil, fmt.Errorf("the command line is too long (%d bytes, limit %d); move it into a script",
+			len(line), maxLine)
 	}
 	// On some systems /bin/sh is bash, which accepts more than POSIX syntax.
 	file, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(line), "")
@@ -72,7 +73,7 @@ func parseShellSyntax(line string) (*syntax.File, error) {
 		file, err = syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(line), "")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the shell cannot read it: %w", err)
+		return nil, fmt.Errorf("invalid shell syntax: %w", err)
 	}
 	return file, nil
 }

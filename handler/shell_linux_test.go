@@ -56,7 +56,7 @@ func TestProgramOfACommandLineIsCheckedHoweverItIsWritten(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"~/deploy.sh": "absolute path", "$HOME/deploy.sh x": "absolute path", "./x y": "absolute path", "/no/such x": "no such file", "'/no/such' x": "no such file",
-		"echo 'x": "the shell cannot read it", "if true": "the shell cannot read it", strings.Repeat("x ", maxLine): "at most", strings.Repeat("(", maxLine): "the shell cannot read it",
+		"echo 'x": "invalid shell syntax", "if true": "invalid shell syntax", strings.Repeat("x ", maxLine): "is too long", strings.Repeat("(", maxLine): "invalid shell syntax",
 	} {
 		if err := (Spec{Program: line, Shell: true}).checkCommand(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %.200v, want %q", line, err, want)

@@ -51,7 +51,7 @@ func readSignersFile(path string) ([]byte, error) {
 // because the file may hold a private key by mistake.
 func parseSigners(raw []byte) (keys [][ed25519.PublicKeySize]byte, _ error) {
 	if len(raw) > maxSignersSize {
-		return nil, fmt.Errorf("the file has more than %d KiB", maxSignersSize>>10)
+		return nil, fmt.Errorf("the file is larger than %d KiB", maxSignersSize>>10)
 	}
 	text, err := textfile.Decode(raw)
 	if err != nil {
@@ -74,7 +74,7 @@ func parseSigners(raw []byte) (keys [][ed25519.PublicKeySize]byte, _ error) {
 		keys = append(keys, [ed25519.PublicKeySize]byte(encoded[len(encoded)-ed25519.PublicKeySize:]))
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("the file has no key of the type ssh-ed25519")
+		return nil, errors.New("the file contains no ssh-ed25519 key")
 	}
 	return keys, nil
 }

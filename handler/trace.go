@@ -24,10 +24,11 @@ import (
 const traceSuffix = ".run"
 
 // errCutShort is the Result.Err of a run whose trace file was found after a restart.
-var errCutShort = errors.New("cut short: the agent ended during the run, which is not repeated")
+var errCutShort = errors.New("cut short: the agent stopped during this run and will not retry it")
 
 // errActionCutShort replaces errCutShort for an action, which continues without the agent under systemd.
-var errActionCutShort = errors.New("the agent stopped first: the action may still run, have finished, or be half done")
+var errActionCutShort = errors.New(
+	"the agent stopped during the action, which may still be running, have finished, or be half done")
 
 // maxLoggedInterruptedRuns is the maximum number of interrupted runs that are logged individually.
 const maxLoggedInterruptedRuns = 10
