@@ -41,7 +41,7 @@ func (s *Settings) parseActions(items Values, note noteFunc) {
 	for _, item := range items {
 		// A replacement could change the user or remove the signers.
 		if earlier, isRepeated := latest[item.key]; isRepeated && (earlier.isMapping || item.isMapping) {
-			note(item.place, fmt.Errorf("%q: two actions have that name; rename this action, or the action in %q",
+			note(item.place, fmt.Errorf("%q: two actions have that name; rename this one, or the one in %q",
 				item.key, earlier.place.file))
 		}
 		latest[item.key] = item
@@ -96,11 +96,11 @@ func (a actionEntry) listMistakes(v Values) (mistakes []error) {
 	}
 	// A client that may only send queries must not start the work of an event.
 	if a.hasFilterOf(handler.KindUser) && a.hasFilterOf(handler.KindQuery) {
-		refuse("on: an action is for events or for queries; write two actions")
+		refuse("on: an action cannot handle both events and queries; define two actions")
 	}
 	for _, key := range []string{"signers", "show-output"} {
 		if v.hasKey(key) && !v.hasKey("on") {
-			refuse(key + ": it requires `on`; otherwise set it for the handler that requests the action")
+			refuse(key + ": requires `on`; add `on`, or move this setting to the handler that requests the action")
 		}
 	}
 	if err := checkSigners(a.newSpec()); err != nil && v.hasKey("signers") {
@@ -118,8 +118,8 @@ const blockHint = "write `run: |`, and indent the command on the next line"
 
 func parseActionCommand(text string) (string, error) {
 	if strings.HasPrefix(text, "#!") {
-		return text, errors.New("the shell ignores a line with #!; remove that line, " +
-			"or save the script in the folder handlers and write its path here")
+		return text, errors.New("the shell ignores a #! line here; remove it, " +
+			"or save the script in the handlers folder and specify its path here")
 	}
 	return text, nil
 }
@@ -130,7 +130,7 @@ func parseActionFilter(text string) (handler.Filter, error) {
 	filter, err := parseFilter(text)
 	isSigned := filter.Kind == handler.KindUser || filter.Kind == handler.KindQuery
 	if err != nil || !isSigned || filter.Name == "" || strings.ContainsAny(filter.Name, `*?[\`) {
-		return filter, fmt.Errorf("%q: expected user:NAME or query:NAME, without a pattern", text)
+		return filter, fmt.Errorf("%q: expected user:NAME or query:NAME, without wildcards", text)
 	}
 	return filter, nil
 }
@@ -151,9 +151,10 @@ func (a actionEntry) newSpec() handler.Spec {
 func (a actionEntry) checkRequest() error {
 	switch {
 	case a.signers != "":
-		return fmt.Errorf("actions: %q: it has signers, which a handler would bypass; define a second action", a.Name)
+		return fmt.Errorf("actions: %q: this action has signers, which a handler would bypass; define a second action",
+			a.Name)
 	case a.hasFilterOf(handler.KindQuery):
-		return fmt.Errorf("actions: %q: it answers queries, so no handler may request it", a.Name)
+		return fmt.Errorf("actions: %q: this action answers queries, so a handler cannot request it", a.Name)
 	}
 	return nil
 }

@@ -45,10 +45,10 @@ func parseAdvertise(s string) (netip.AddrPort, error) {
 	addr, err := parseAddr(s, 0)
 	host, port, _ := strings.Cut(s, ":")
 	if err != nil && !strings.Contains(port, ":") && strings.ContainsFunc(host, unicode.IsLetter) {
-		return addr, fmt.Errorf("%w; a DNS name belongs in retry-join of the other hosts", err)
+		return addr, fmt.Errorf("%w; to use a DNS name, put it in retry-join on the other hosts", err)
 	}
 	if err == nil && (addr.Addr().IsUnspecified() || addr.Addr().IsMulticast()) {
-		return netip.AddrPort{}, fmt.Errorf("%q: others cannot reach it", s)
+		return netip.AddrPort{}, fmt.Errorf("%q: other hosts cannot reach this address", s)
 	}
 	return addr, err
 }
@@ -90,7 +90,7 @@ func parseAddr(s string, port uint16) (netip.AddrPort, error) {
 	if h, p, err := net.SplitHostPort(s); err == nil {
 		n, err := strconv.ParseUint(p, 10, 16)
 		if err != nil {
-			return netip.AddrPort{}, fmt.Errorf("%q: port is not a number from 0 to 65535", s)
+			return netip.AddrPort{}, fmt.Errorf("%q: the port must be a number from 0 to 65535", s)
 		}
 		host, port = h, uint16(n)
 	}
@@ -102,7 +102,7 @@ func parseAddr(s string, port uint16) (netip.AddrPort, error) {
 	}
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("%q: not an IP address, with or without a port", s)
+		return netip.AddrPort{}, fmt.Errorf("%q: not an IP address; expected IP or IP:PORT", s)
 	}
 	return netip.AddrPortFrom(addr.Unmap(), port), nil
 }

@@ -30,8 +30,9 @@ func (c InitialConfig) CorrectAdvertise(home homedir.Home) (map[string][]byte, e
 		}
 		former, isGenerated := readGeneratedFile(value.file)
 		if !isGenerated {
-			return nil, problem.New(fmt.Errorf("this host advertises %q, which --advertise lacks", others[0].text),
-				"correct advertise in {}, restart the agent, and repeat the command", value.file)
+			return nil, problem.New(fmt.Errorf("this host already advertises %q, which is missing from --advertise",
+				others[0].text),
+				"correct the advertise setting in {}, restart the agent, and run the command again", value.file)
 		}
 		former.Advertise, addresses = addresses, nil
 		content, err := former.Marshal()
@@ -63,7 +64,7 @@ func (c InitialConfig) DescribeOtherHandlerSettings(home homedir.Home) (lines []
 	values, _ := NewFiles(home, nil).Read() // the agent reports mistakes in the files
 	describe := func(key string, items Values) {
 		for _, item := range items {
-			lines = append(lines, fmt.Sprintf("%s%s %q also applies; remove it there if it is a mistake",
+			lines = append(lines, fmt.Sprintf("%s%s %q also applies; if that is a mistake, remove it from the file",
 				item.place, key, item.text))
 		}
 	}

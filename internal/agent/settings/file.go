@@ -34,7 +34,7 @@ func readText(path string, open func(string) (*os.File, error)) ([]byte, error) 
 	defer file.Close()
 	content, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	if err == nil && len(content) > maxFileSize {
-		err = fmt.Errorf("%s: larger than %d bytes", file.Name(), maxFileSize)
+		err = fmt.Errorf("%s: the file is larger than %d bytes", file.Name(), maxFileSize)
 	}
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func decodeFile(path string, content []byte) (Values, error) {
 		return nil, err
 	}
 	d := decoder{path: path, lines: bytes.Split(content, []byte("\n"))}
-	values := d.decodeMapping(root, new(Settings).keys(), "settings, KEY: VALUE")
+	values := d.decodeMapping(root, new(Settings).keys(), "settings as KEY: VALUE pairs")
 	if len(d.mistakes) == 0 {
 		return values, nil
 	}

@@ -52,9 +52,10 @@ func (s Settings) CheckFolderEntries(files []FolderEntry) (err error) {
 		if _, isUsed := handlers[entry.Name]; isUsed {
 			continue
 		}
-		cause, fix := "the folder has no such program that can run", "correct the name, or install the program with mode 755"
+		cause, fix := "the handlers folder has no runnable program with that name",
+			"correct the name, or install the program with mode 755"
 		if isReferenced[strings.TrimPrefix(entry.Name, folderPrefix)] {
-			cause, fix = "other settings name that program", "keep only one of both"
+			cause, fix = "another setting already uses that program", "keep only one of the two"
 		}
 		err = errors.Join(err, fmt.Errorf("the entry for %q has no effect, because %s; %s", entry.Name, cause, fix))
 	}
@@ -71,8 +72,8 @@ func (s Settings) ListAdvice(files []FolderEntry) (advice []string) {
 		mentioned := findMentionedPrograms(entry.items.Text("run"), "handlers")
 		for _, name := range slices.Sorted(maps.Keys(mentioned)) {
 			if isInFolder[name] && len(entry.items.itemsOf("on")) == 0 {
-				advice = append(advice, fmt.Sprintf("%q runs for every event, because its entry has `run` and "+
-					"no `on`; replace `run` with `name: %s`, or add `on`", folderPrefix+name, name))
+				advice = append(advice, fmt.Sprintf("%q runs for every event, because its entry has `run` but no "+
+					"`on`; replace `run` with `name: %s`, or add `on`", folderPrefix+name, name))
 			}
 		}
 	}
@@ -82,7 +83,7 @@ func (s Settings) ListAdvice(files []FolderEntry) (advice []string) {
 	}
 	for i, h := range s.Handlers {
 		if isProtected[h.Program] && h.Settings.Signers == "" {
-			advice = append(advice, fmt.Sprintf("handler %d has no signers, and runs the same program as a protected "+
+			advice = append(advice, fmt.Sprintf("handler %d has no signers, but runs the same program as a protected "+
 				"handler; remove it, or give it `signers` too", i))
 		}
 	}

@@ -73,11 +73,11 @@ func TestMistakesInAHandlerAreReportedWithTheirLines(t *testing.T) {
 	for name, test := range map[string]struct{ text, want string }{
 		"unknown keys": {"handlers:\n- run: a\n  shell: b\n- run: c\n  environment: d", "line 3: unknown key \"shell\"\nline 5: unknown key \"environment\""},
 		"key twice":    {"handlers:\n- run: a\n  run: b", `line 3: "run" is already set at line 2; merge the two`},
-		"no list":      {"handlers: a", "line 1: want a list, found a text"},
+		"no list":      {"handlers: a", "line 1: expected a list, found a string"},
 		"by name":      {"handlers: {deploy: {run: a}}", `line 1: unknown key "deploy"`},
-		"text":         {"handlers: [a]", "line 1: want the settings of a handler, KEY: VALUE, found a text"},
-		"list":         {"handlers: [{run: [a]}]", "line 1: want a text, found a list"},
-		"on":           {"handlers:\n- run: a\n  on: {a: b}", "line 3: want a list, found keys with values"},
+		"text":         {"handlers: [a]", "line 1: expected handler settings as KEY: VALUE pairs, found a string"},
+		"list":         {"handlers: [{run: [a]}]", "line 1: expected a single value, found a list"},
+		"on":           {"handlers:\n- run: a\n  on: {a: b}", "line 3: expected a list, found a mapping"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := decodeFile("", []byte(test.text)); err == nil || err.Error() != test.want {
@@ -101,11 +101,11 @@ actions: {a b: exit, none: ""}
 	}
 	for _, want := range []string{
 		`actions: "reload": there is no such action`, `"a b": an action has a name`, `action "none": "" is not a command`,
-		`handlers: "a b": run: names no program`, `handlers: "a b": name: "a b"`, `handlers: "a b": on: "deploy" is not a filter`,
-		`network: "maybe": use yes or no`, `timeout: "5": want a time`, `concurrency: "0"`, "queue 2000000", `memory: "1": want`,
+		`handlers: "a b": run: no program specified`, `handlers: "a b": name: "a b"`, `handlers: "a b": on: "deploy" is not a filter`,
+		`network: "maybe": use yes or no`, `timeout: "5": expected a duration`, `concurrency: "0"`, "queue 2000000", `memory: "1": expected`,
 		`processes: "-1"`, `file-size: "1TiB"`, `input "xml"`, `idempotent: "2"`, `sandbox "off"`, `open-files: "0"`, `scratch-size: "0"`,
-		`writable: "": an empty path`, `readable: " ": an empty path`,
-		`handlers: "twice": two handlers`, `handlers: "twice": run: a path cannot hold a zero byte`,
+		`writable: "": the path is empty`, `readable: " ": the path is empty`,
+		`handlers: "twice": two handlers`, `handlers: "twice": run: a path cannot contain a NUL byte`,
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got\n%v\nwant it to hold %s", err, want)

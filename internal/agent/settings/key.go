@@ -105,7 +105,7 @@ func tableField(pointer *map[string]string) field {
 // isTooLong reports whether count exceeds maxItems, and then records a problem.
 func isTooLong(count int, items Values, note noteFunc) bool {
 	if count > maxItems {
-		note(items.lastValue().place, fmt.Errorf("%d entries; at most %d", count, maxItems))
+		note(items.lastValue().place, fmt.Errorf("too many entries: found %d, but the limit is %d", count, maxItems))
 	}
 	return count > maxItems
 }

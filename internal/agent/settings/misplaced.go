@@ -25,6 +25,9 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 	for _, folder := range mistakenFolders {
 		dir := filepath.Join(string(f.home), folder)
 		entries, _ := os.ReadDir(dir) // most of these folders do not exist
+		if len(entries) == 0 {
+			continue
+		}
 		isReferenced := s.findReferencedPrograms(folder)
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(dir, entry.Name())
@@ -35,13 +38,14 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 				if !isRead(dir) && !isRead(path) && containsSettings(path) {
 					files = append(files, UnusedFile{
 						Path: path, Filters: FiltersForAllNames(),
-						Reason: fmt.Sprintf("%q holds settings and is not read, because of its folder", path),
-						Fix:    "move it to config.d, and run `secgossip reload`",
+						Reason: fmt.Sprintf("%q contains settings, but is ignored because it is in the wrong folder",
+							path),
+						Fix: "move it to config.d and run `secgossip reload`",
 					})
 				}
 			case programNamePattern().MatchString(stem) && isScript(path) && !isReferenced[name]:
 				files = append(files, UnusedFile{
-					Path: path, Reason: fmt.Sprintf("%q does not run, because of its folder", path),
+					Path: path, Reason: fmt.Sprintf("%q does not run, because it is in the wrong folder", path),
 					Fix: "move it to " + filepath.Join(f.home.Handlers(), stem), Filters: filtersForName(stem),
 					MayBeIntended: !strings.HasPrefix(folder, "handler") && folder != "config.d",
 				})

@@ -83,7 +83,7 @@ func (f *Files) listMisnamedFiles() (files []UnusedFile) {
 	for _, path := range f.listUnread() {
 		if name := filepath.Base(path); !isCopyName(name) {
 			files = append(files, UnusedFile{
-				Path: path, Reason: path + " holds settings and is not read, because of its name",
+				Path: path, Reason: path + " contains settings, but is ignored because of its name",
 				Fix: "rename it to " + f.suggestName(filepath.Dir(path), name), Filters: FiltersForAllNames(),
 			})
 		}

@@ -66,7 +66,7 @@ func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		requireNoError(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFileSize-1)), 0o600))
 	}
-	if _, err := NewFiles(at, nil).Read(); err == nil || !strings.Contains(err.Error(), "together are larger") {
+	if _, err := NewFiles(at, nil).Read(); err == nil || !strings.Contains(err.Error(), "add up to more than") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -87,7 +87,7 @@ func TestProblemsNameFileAndLine(t *testing.T) {
 		t.Fatal("got no error")
 	}
 	for _, want := range []string{
-		`config.d/a.json: line 2: retry-interval: "6x"`, `config.d/a.json: line 4: handlers: number 1: timeout: "7"`,
+		`config.d/a.json: line 2: retry-interval: "6x"`, `config.d/a.json: line 4: handlers: entry 1: timeout: "7"`,
 		`config.yaml: line 5: join: "b/c"`, `config.d/a.json: line 5: join: "d/e"`, "\n" + `join: "f/g"`, "\n" + `reconnect-timeout: "2x"`,
 	} {
 		if !strings.Contains(err.Error(), want) {

@@ -38,10 +38,10 @@ func choiceParser[T ~string](first, second T) func(string) (T, error) {
 // mean the agent's working directory.
 func parsePath(path string) (string, error) {
 	if scalar.Trim(path) == "" {
-		return "", fmt.Errorf("%q: an empty path; name a file or folder, or remove the entry", path)
+		return "", fmt.Errorf("%q: the path is empty; specify a file or folder, or remove the entry", path)
 	}
 	if strings.HasPrefix(path, "~") {
-		return "", fmt.Errorf("%q: only a shell expands ~; write an absolute path", path)
+		return "", fmt.Errorf("%q: ~ is not expanded here; use an absolute path", path)
 	}
 	return path, nil
 }
@@ -49,7 +49,7 @@ func parsePath(path string) (string, error) {
 // parseStateDir rejects a relative path, because commands run in other working directories than the agent.
 func parseStateDir(path string) (string, error) {
 	if !filepath.IsAbs(path) {
-		return path, fmt.Errorf("%q: want an absolute path, since commands read it too", path)
+		return path, fmt.Errorf("%q: must be an absolute path, because other commands use it too", path)
 	}
 	return path, nil
 }
@@ -90,7 +90,8 @@ func durationRangeParser(least, most time.Duration) func(string) (time.Duration,
 	return func(s string) (time.Duration, error) {
 		d, err := scalar.ParseDuration(s)
 		if err == nil && (d < least || d > most) {
-			return 0, fmt.Errorf("%q: from %s to %s", s, scalar.FormatDuration(least), scalar.FormatDuration(most))
+			return 0, fmt.Errorf("%q: must be between %s and %s",
+				s, scalar.FormatDuration(least), scalar.FormatDuration(most))
 		}
 		return d, err
 	}
@@ -100,7 +101,7 @@ func durationRangeParser(least, most time.Duration) func(string) (time.Duration,
 func parseCount(s string) (int, error) {
 	n, err := scalar.ParseNumber(s)
 	if err == nil && n == 0 {
-		err = fmt.Errorf("%q: want a number from 1 up", s)
+		err = fmt.Errorf("%q: must be at least 1", s)
 	}
 	return n, err
 }

@@ -20,8 +20,9 @@ func ListProtectedPrograms(fileName string, content []byte, programs []string) (
 		if command == "" {
 			command = folderPrefix + strings.TrimPrefix(entry.items.Text("name"), folderPrefix)
 		}
+		isMentioned := findMentionedPrograms(command, "handlers")
 		for _, program := range programs {
-			if MentionsProgram(command, "handlers", program) {
+			if isMentioned[program] {
 				protected = append(protected, program)
 			}
 		}

@@ -74,7 +74,8 @@ func (f *Files) Reread() (Values, error) {
 		before = now
 	}
 	if err == nil {
-		err = fmt.Errorf("%s: it is being written; try again when that has ended", strings.Join(f.paths, ", "))
+		err = fmt.Errorf("%s: the settings are still being written; try again when the write has finished",
+			strings.Join(f.paths, ", "))
 	}
 	return nil, err
 }
@@ -82,7 +83,8 @@ func (f *Files) Reread() (Values, error) {
 func (f *Files) mergeUnlessEmptied(all []file) (Values, error) {
 	for _, file := range all {
 		if f.hadSettings[file.key] && onlyCommentsPattern().Match(file.content) {
-			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", file.path)
+			return nil, fmt.Errorf("%s: the file had settings, but is now empty or missing; to remove all handlers, "+
+				"write `handlers: []` in it", file.path)
 		}
 	}
 	return f.merge(all)
@@ -123,7 +125,7 @@ func (f *Files) readAllFiles() (all []file, err error) {
 			all = append(all, file{name, known, content})
 			size += len(content)
 			if size > maxTotalSize {
-				return nil, fmt.Errorf("%s: the settings files together are larger than %d bytes", name, maxTotalSize)
+				return nil, fmt.Errorf("%s: the settings files add up to more than %d bytes", name, maxTotalSize)
 			}
 		}
 	}
@@ -139,7 +141,7 @@ func filesIn(folder string) (files []string, err error) {
 		}
 	}
 	if len(files) > maxFiles {
-		return nil, fmt.Errorf("%s: %d settings files; at most %d are read", folder, len(files), maxFiles)
+		return nil, fmt.Errorf("%s: found %d settings files, but the limit is %d", folder, len(files), maxFiles)
 	}
 	return files, err
 }
@@ -173,7 +175,7 @@ func (f *Files) merge(all []file) (Values, error) {
 		text := strings.Join(mistakes, "\n")
 		var fix problem.Fix
 		if hasSerfKey {
-			fix = problem.Do("{} translates settings of Serf", problem.Here("secgossip import-serf FILE"))
+			fix = problem.Do("to convert a Serf configuration, run {}", problem.Here("secgossip import-serf FILE"))
 		}
 		return merged, problem.SettingsInvalid.Wrap(&locatedError{&Mistakes{text: text}, text, firstFile}, "{}", fix)
 	}

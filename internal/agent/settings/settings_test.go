@@ -128,7 +128,7 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 	}{
 		{"unknown key", "encrypt: true", []string{`line 1: unknown key "encrypt"`}},
 		{"a key of Serf", "node_name: a", []string{`line 1: unknown key "node_name" of Serf: the name is in the node's certificate: give it to ` + "`secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"}},
-		{"almost a key", "retry-jion: [a]\ntags: {a: b}", []string{`line 1: unknown key "retry-jion"; do you mean retry-join?`, `line 2: unknown key "tags" of Serf, which is tag here`}},
+		{"almost a key", "retry-jion: [a]\ntags: {a: b}", []string{`line 1: unknown key "retry-jion"; did you mean retry-join?`, `line 2: unknown key "tags" of Serf, which is tag here`}},
 		{"unknown keys, in the order of the file", "z: 1\n" + strings.Repeat("\n", 8) + "y: 1\nx: 1\n",
 			[]string{`line 1: unknown key "z"`, `line 10: unknown key "y"`, `line 11: unknown key "x"`}},
 		{"twice", "bind: 127.0.0.1\nprofile: lan\nbind: ::1", []string{`line 3: "bind" is already set at line 1; merge the two`}},
@@ -136,24 +136,24 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		{"unknown and twice", "x: 1\nx: 2", []string{
 			`line 1: unknown key "x"`, `line 2: "x" is already set at line 1; merge the two`}},
 		{"twice in two spellings", "log-level: info\nLog_Level: info", []string{`line 2: "Log_Level" is already set at line 1; merge the two`}},
-		{"list for a text", "bind: [a]", []string{"line 1: want a text, found a list"}},
-		{"map for a text", "bind: {a: b}", []string{"line 1: want a text, found keys with values"}},
-		{"braces for a list", "join: {192.0.2.1, 192.0.2.2}", []string{"line 1: want a list, found keys with values"}},
-		{"colon in a list", "event-handler:\n- user: deploy=/x", []string{"line 2: want a text, found keys with values; put quotes around the text, because it contains a colon followed by a space"}},
+		{"list for a text", "bind: [a]", []string{"line 1: expected a single value, found a list"}},
+		{"map for a text", "bind: {a: b}", []string{"line 1: expected a single value, found a mapping"}},
+		{"braces for a list", "join: {192.0.2.1, 192.0.2.2}", []string{"line 1: expected a list, found a mapping"}},
+		{"colon in a list", "event-handler:\n- user: deploy=/x", []string{"line 2: expected a single value, found a mapping; put quotes around it, because it contains a colon followed by a space"}},
 		{"no blank behind a tag", "tag: {role:web, zone: a}", []string{"line 1: a space is missing after the colon: write `role: web`"}},
-		{"no blank behind tags", "tag:\n  role:web", []string{"line 2: want NAME: VALUE pairs, found a text; write `role: web`"}},
-		{"value that is a comment", "tag:\n  channel: #ops", []string{`line 2: channel: "#ops" is a comment; put quotes around it if it is the value`}},
-		{"half a quote", "tag: {role: “web, zone: a}", []string{`line 1: "“web": it begins with a quote of a word processor, and has no other; type a plain quote " at both ends`}},
-		{"list for names", "tag: [a]", []string{"line 1: want NAME: VALUE pairs, found a list"}},
-		{"list in a list", "join: [[a]]", []string{"line 1: want a text, found a list"}},
-		{"list in names", "tag: {a: [b]}", []string{"line 1: want a text, found a list"}},
+		{"no blank behind tags", "tag:\n  role:web", []string{"line 2: expected NAME: VALUE pairs, found a string; write `role: web`"}},
+		{"value that is a comment", "tag:\n  channel: #ops", []string{`line 2: channel: "#ops" is read as a comment; put quotes around it to use it as the value`}},
+		{"half a quote", "tag: {role: “web, zone: a}", []string{`line 1: "“web": the opening curly quote is never closed; use a straight quote (") at both ends`}},
+		{"list for names", "tag: [a]", []string{"line 1: expected NAME: VALUE pairs, found a list"}},
+		{"list in a list", "join: [[a]]", []string{"line 1: expected a single value, found a list"}},
+		{"list in names", "tag: {a: [b]}", []string{"line 1: expected a single value, found a list"}},
 		{"all kinds", "bind: [1]\nfoo: 1\nbind: x\njoin: {a: b}\n", []string{
-			"line 1: want a text, found a list", `line 2: unknown key "foo"`,
-			`line 3: "bind" is already set at line 1; merge the two`, "line 4: want a list, found keys with values"}},
-		{"a list", "- bind", []string{"line 1: want settings, KEY: VALUE, found a list"}},
-		{"a text", "bind", []string{"line 1: want settings, KEY: VALUE, found a text"}},
-		{"tab", "tag:\n\ta: 1", []string{"line 2: found character that cannot start any token; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"}},
-		{"no-break space", "tag:\n  a:\u00a0 1", []string{"line 2: it has a no-break space, which YAML does not treat as a space: type a normal space", "line 2: want NAME: VALUE pairs, found a text; write `a: 1`"}},
+			"line 1: expected a single value, found a list", `line 2: unknown key "foo"`,
+			`line 3: "bind" is already set at line 1; merge the two`, "line 4: expected a list, found a mapping"}},
+		{"a list", "- bind", []string{"line 1: expected settings as KEY: VALUE pairs, found a list"}},
+		{"a text", "bind", []string{"line 1: expected settings as KEY: VALUE pairs, found a string"}},
+		{"tab", "tag:\n\ta: 1", []string{"line 2: found character that cannot start any token; if it is a tab, indent with spaces; if it is ` or @, put quotes around the value"}},
+		{"no-break space", "tag:\n  a:\u00a0 1", []string{"line 2: found a no-break space, which YAML does not treat as whitespace; replace it with a normal space", "line 2: expected NAME: VALUE pairs, found a string; write `a: 1`"}},
 		{"a key that rings", "\"\\a\": 1", []string{`line 1: unknown key "\a"`}},
 	}
 	for _, test := range tests {
@@ -260,13 +260,13 @@ func TestEveryProblemOfTheSettingsIsReportedAtOnce(t *testing.T) {
 		t.Fatal("got no error")
 	}
 	for _, want := range []string{
-		`bind: "host": not an IP address`, `rpc-addr: "127.0.0.1:65536": port is not a number from 0 to 65535`,
-		`advertise: "0.0.0.0": others cannot reach it`, `advertise: "224.0.0.1:1": others`, `advertise: "::": others`,
+		`bind: "host": not an IP address`, `rpc-addr: "127.0.0.1:65536": the port must be a number from 0 to 65535`,
+		`advertise: "0.0.0.0": other hosts cannot reach this address`, `advertise: "224.0.0.1:1": other hosts`, `advertise: "::": other hosts`,
 		`tag name ""`, `tag "bell": not printable`, `profile "fast"`, `log-level: "loud"`,
 		`event-handler: handler ""`, `event-handler: handler "nothing=x"`,
-		`rotate-every: "off": want a time`, `handler-timeout: "999ms": from 1s to 1h`, `handler-sandbox: "off"`,
-		`log-format: "xml": use text or json`, `keyring: "none": use disk or memory`, `retry-interval: "0s": from 1s`, `retry-max: "-1"`, `rejoin: "maybe": use yes or no`,
-		`reconnect-timeout: "soon": want a time`, `tombstone-timeout: "1s": from 1m to 30 days`,
+		`rotate-every: "off": expected a duration`, `handler-timeout: "999ms": must be between 1s and 1h`, `handler-sandbox: "off"`,
+		`log-format: "xml": use text or json`, `keyring: "none": use disk or memory`, `retry-interval: "0s": must be between 1s`, `retry-max: "-1"`, `rejoin: "maybe": use yes or no`,
+		`reconnect-timeout: "soon": expected a duration`, `tombstone-timeout: "1s": must be between 1m and 30 days`,
 		`unlock-passphrase-file and unlock-identity-file: name one`, `unlock-passphrase-file: an agent reads a file`,
 	} {
 		if !strings.Contains(err.Error(), want) {

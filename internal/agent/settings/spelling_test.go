@@ -81,7 +81,7 @@ func TestSyntaxMistakesAreReportedWhereTheyAre(t *testing.T) {
 		"log-level = debug\nrejoin: yes":                   "line 1: write `log-level: debug`, with a colon and a space after the key",
 		"profile: \"lan\njoin: [a]\n\n\nbind: ::1\n":       "line 1: found unexpected end of stream, scanning a quoted scalar that begins here",
 		"bind: ::1\njoin: [a, b\nlog-level: debug\n":       "line 2: did not find expected ',' or ']', parsing a flow sequence that begins here",
-		"{\n// remark\n\"bind\": \"::1\"}":                 "line 2: unknown key \"// remark \\\"bind\\\"\"; a comment begins with #, not with //",
+		"{\n// remark\n\"bind\": \"::1\"}":                 "line 2: unknown key \"// remark \\\"bind\\\"\"; comments start with #, not //",
 		"handler-timeout:\u00a030s\nbind: ::1":             "line 1: write `handler-timeout: 30s`, with a colon and a space after the key",
 		"retry-join=exec:/find --pass word\n":              "line 1: write `retry-join: exec:/find ...`, with a colon and a space after the key",
 		`{"tag": {"a": "\ud83d"}}`:                         "line 1: found invalid Unicode character escape code",
@@ -138,10 +138,10 @@ func TestLaterSettingsSwitchEarlierOnesOff(t *testing.T) {
 
 func TestTextsThatWouldBeMisreadAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"event-handler: user:a=/bin/echo x, user:b=/bin/true": "several handlers in one text",
-		"handler-writable: ~/x":                               "write an absolute path",
-		"handlers: [{run: /x, readable: [~a/x]}]":             "write an absolute path",
-		"handlers: [{run: /x, client: ~/x}]":                  "write an absolute path",
+		"event-handler: user:a=/bin/echo x, user:b=/bin/true": "several handlers in one string",
+		"handler-writable: ~/x":                               "use an absolute path",
+		"handlers: [{run: /x, readable: [~a/x]}]":             "use an absolute path",
+		"handlers: [{run: /x, client: ~/x}]":                  "use an absolute path",
 	} {
 		if _, err := valuesOf(t, text).Parse(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)

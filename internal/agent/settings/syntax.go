@@ -31,11 +31,12 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	}
 	found := mistake{loadErr.Mark.Line, strings.TrimPrefix(loadErr.Message, "yaml: ")}
 	if strings.Contains(found.description, "cannot start any token") {
-		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
+		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the value"
 	}
 	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description,
 		"did not find expected") && !strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow") {
-		found.description += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
+		found.description += "; put each key on its own line, line up keys of the same level, " +
+			"and quote any value that contains a colon followed by a space"
 	}
 	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
 	begins := strings.HasPrefix(loadErr.ContextMsg, "while scanning") ||
@@ -76,7 +77,7 @@ func findCommonTypos(content []byte, lastLine int) (typos []mistake) {
 			break
 		}
 		if strings.HasPrefix(strings.TrimSpace(line), "//") {
-			typos = append(typos, mistake{number, "a comment begins with #, not with //"})
+			typos = append(typos, mistake{number, "comments start with #, not //"})
 		}
 		part := settingLinePattern().FindStringSubmatch(line)
 		if part == nil || !slices.Contains(names, scalar.NormalizeName(part[1])) {
@@ -103,7 +104,8 @@ func findNoBreakSpaces(content []byte) (found []mistake) {
 		number++
 		if bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
 			found = append(found,
-				mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
+				mistake{number,
+					"found a no-break space, which YAML does not treat as whitespace; replace it with a normal space"})
 		}
 	}
 	return found

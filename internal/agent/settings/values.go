@@ -107,14 +107,16 @@ func (v Values) Parse() (Settings, error) {
 	note("actions", handler.Settings{Actions: s.ActionCommands()}.Check())
 	note("unlock-passphrase-file", s.Unlock.Check())
 	if count := len(s.Providers()); count > link.MaxProviders {
-		note("retry-join", fmt.Errorf("retry-join: %d programs to ask for addresses: at most %d", count, link.MaxProviders))
+		note("retry-join", fmt.Errorf("retry-join: found %d programs that print addresses, but the limit is %d",
+			count, link.MaxProviders))
 	}
 	if s.MDNSIface != "" && s.Discover == "" {
-		note("mdns-iface", errors.New("mdns-iface: it has no effect without discover"))
+		note("mdns-iface", errors.New("mdns-iface: has no effect unless discover is set"))
 	}
 	text, err := s.EncodeForNetworkProcess()
 	if tooLarge := link.CheckSettings(text); tooLarge != nil { // only lists of addresses can be that long
-		note("retry-join", fmt.Errorf("retry-join: %w; keep a few addresses, because a host learns all other members from the first that answers", tooLarge))
+		note("retry-join", fmt.Errorf("retry-join: %w; list only a few addresses, "+
+			"because the first host that answers supplies the rest", tooLarge))
 	}
 	return s, errors.Join(append(problems, err)...)
 }

@@ -39,7 +39,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	wrong := fmt.Errorf("%.64q: want a time with its unit, such as 30s, 5m or 3d", text)
+	wrong := fmt.Errorf("%.64q: expected a duration with a unit, such as 30s, 5m or 3d", text)
 	var sum time.Duration
 	rest := Trim(text)
 	if rest == "" {
@@ -59,7 +59,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		}
 		term, err := time.ParseDuration(part[1] + unit.unit)
 		if err != nil || term > (math.MaxInt64-sum)/time.Duration(unit.count) {
-			return 0, fmt.Errorf("%.64q: the time is too long", text)
+			return 0, fmt.Errorf("%.64q: the duration is too long", text)
 		}
 		sum += term * time.Duration(unit.count)
 		rest = rest[len(part[0]):]
@@ -96,7 +96,7 @@ var sizeUnits = map[string]int{
 func ParseSize(text string) (uint64, error) {
 	part := sizePattern().FindStringSubmatch(Trim(text))
 	if part == nil {
-		return 0, fmt.Errorf("%.64q: want a number with its unit, such as 256MiB or 1GiB", text)
+		return 0, fmt.Errorf("%.64q: expected a size with a unit, such as 256MiB or 1GiB", text)
 	}
 	power, ok := sizeUnits[strings.ToLower(part[2])]
 	if !ok {
@@ -110,7 +110,7 @@ func ParseSize(text string) (uint64, error) {
 	number = math.Ldexp(number, 10*power)
 	// A float64 represents all integers up to 2^53 (8 PiB) exactly.
 	if err != nil || number < 1 || number > 1<<53 {
-		return 0, fmt.Errorf("%.64q: want at least one byte, and less than 8388608GiB", text)
+		return 0, fmt.Errorf("%.64q: must be at least one byte and less than 8388608GiB", text)
 	}
 	return uint64(number), nil
 }
@@ -128,7 +128,7 @@ func ParseNumber(text string) (int, error) {
 		// a thousands separator.
 		f, notFloat := strconv.ParseFloat(plain, 64)
 		if notFloat != nil || f < 0 || f > math.MaxInt32 || f != math.Trunc(f) || strings.Contains(plain, ".000") {
-			return 0, fmt.Errorf("%.64q: want a whole number, such as 10", text)
+			return 0, fmt.Errorf("%.64q: expected a whole number, such as 10", text)
 		}
 		n = uint64(f)
 	}

@@ -22,9 +22,9 @@ func TestTimesAreReadAsPeopleTypeThem(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"": "want a time", "30": "want a time with its unit", "off": "want a time", "5M": `"M" is not a unit`, "1y": `"y" is not a unit`, "1,5h": "want a time",
-		"1 month": `"month" is not a unit`, "5m30": "want a time", "200000w": "too long", "100000w 100000w": "too long", "PT30S": "want a time",
-		strings.Repeat("9", 400) + "d": "too long", "00:05:00": "want a time", "3d-1h": "want a time",
+		"": "expected a duration", "30": "expected a duration with a unit", "off": "expected a duration", "5M": `"M" is not a unit`, "1y": `"y" is not a unit`, "1,5h": "expected a duration",
+		"1 month": `"month" is not a unit`, "5m30": "expected a duration", "200000w": "too long", "100000w 100000w": "too long", "PT30S": "expected a duration",
+		strings.Repeat("9", 400) + "d": "too long", "00:05:00": "expected a duration", "3d-1h": "expected a duration",
 	} {
 		if got, err := ParseDuration(text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%.20q: got %v, %v, want an error with %q", text, got, err, says)
@@ -63,8 +63,8 @@ func TestSizesAreReadAsPeopleTypeThem(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"": "want a number", "1": "with its unit", "256MB": "write 256MiB", "1 gb": "write 1GiB", "1TiB": "not a unit", "0MiB": "at least", "-1MiB": "want a number",
-		"1,5GiB": "want a number", "99999999GiB": "less than", "0.1B": "at least", "MiB": "want a number", strings.Repeat("9", 400) + "M": "less than",
+		"": "expected a size", "1": "with a unit", "256MB": "write 256MiB", "1 gb": "write 1GiB", "1TiB": "not a unit", "0MiB": "at least", "-1MiB": "expected a size",
+		"1,5GiB": "expected a size", "99999999GiB": "less than", "0.1B": "at least", "MiB": "expected a size", strings.Repeat("9", 400) + "M": "less than",
 	} {
 		if got, err := ParseSize(text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%.20q: got %d, %v, want an error with %q", text, got, err, says)
@@ -150,7 +150,7 @@ func TestPairsAreReadAroundBlanks(t *testing.T) {
 			t.Errorf("%q: got %q, %q, %v, want %q", text, name, value, err, want)
 		}
 	}
-	for text, says := range map[string]string{"": "want NAME=VALUE", "=x": "want NAME=VALUE", "role": "want NAME=VALUE", "role: web": "write role=web", "role=“web": "quote"} {
+	for text, says := range map[string]string{"": "expected NAME=VALUE", "=x": "expected NAME=VALUE", "role": "expected NAME=VALUE", "role: web": "write role=web", "role=“web": "quote"} {
 		if _, _, err := ParsePair(text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: got %v, want an error with %q", text, err, says)
 		}

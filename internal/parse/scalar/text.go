@@ -56,7 +56,8 @@ func Unquote(text string) (string, error) {
 		case next >= 0 && utf8.RuneCountInString(rest[next:]) == 1:
 			return Trim(rest[:next]), nil
 		case next < 0 && first != '’': // ’ may be an apostrophe, as in ’90s
-			return "", fmt.Errorf("%.64q: it begins with a quote of a word processor, and has no other; type a plain quote \" at both ends", text)
+			return "", fmt.Errorf(
+				"%.64q: the opening curly quote is never closed; use a straight quote (\") at both ends", text)
 		}
 	}
 	return text, nil
@@ -77,9 +78,9 @@ func ParsePair(text string) (name, value string, err error) {
 	name = Trim(name)
 	if !ok || name == "" {
 		if name, value, ok := strings.Cut(text, ":"); ok && name != "" {
-			return "", "", fmt.Errorf("%.64q: want NAME=VALUE: write %s=%s", text, Trim(name), Trim(value))
+			return "", "", fmt.Errorf("%.64q: expected NAME=VALUE; write %s=%s", text, Trim(name), Trim(value))
 		}
-		return "", "", fmt.Errorf("%.64q: want NAME=VALUE", text)
+		return "", "", fmt.Errorf("%.64q: expected NAME=VALUE", text)
 	}
 	value, err = ParseText(value)
 	return name, value, err

@@ -28,5 +28,5 @@ func ParsePastTime(text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, fmt.Errorf(
-		"%.64q: want a date such as 2026-12-20, a time such as 2026-12-20T14:30Z, or a duration such as 24h", text)
+		"%.64q: expected a date such as 2026-12-20, a time such as 2026-12-20T14:30Z, or a duration such as 24h", text)
 }
