@@ -8,15 +8,15 @@ var (
 	StoredClientEnds = declare(Declaration{
 		Code: "secret-ends", Severity: Warning, Kind: Certificates,
 		Text:  "client {1} expires at {2}",
-		Cause: "it was issued with --life, or it does not store its renewals, as in a CI job",
-		Fix: Do("replace its secret with the result of {}. Then end the old client with {}",
+		Cause: "it was issued with --life, or it does not save its renewed certificates, as in a CI job",
+		Fix: Do("replace its secret with the output of {}. Then evict the old client: {}",
 			SecretCommand,
 			OnKeeper("secgossip evict client {1}")),
 	})
 	UnusedClientEnds = StoredClientEnds.withWording(Declaration{
 		Cause: "it has not been used since its renewal was due",
-		Fix: Do("use the client once, which renews it. If it is a stored secret, replace it with the result of {}. "+
-			"If it is no longer needed, run {}",
+		Fix: Do("use the client once to renew it. If it is a stored secret, replace it with the output of {}. "+
+			"If you no longer need it, run {}",
 			SecretCommand,
 			OnKeeper("secgossip evict client {1}")),
 	})

@@ -15,19 +15,19 @@ var (
 		Cause: "this home mixes files from several homes",
 	})
 	HomeWrongKey = HomeMixed.withWording(Declaration{
-		Cause: "this home mixes files from several homes, or its keys are encrypted with something else",
+		Cause: "this home mixes files from several homes, or its keys were encrypted with a different secret",
 	})
 	HomeDamaged = HomeMixed.withWording(Declaration{
 		Cause: "a copy was interrupted, or a disk error damaged the file",
 	})
 	HomeNewer = declare(Declaration{
 		Code: "home-newer", Severity: Critical,
-		Cause: "a later version of secgossip wrote the file",
+		Cause: "the file was written by a newer version of secgossip",
 	})
 	BadPermissions = declare(Declaration{
 		Code: "permissions", Severity: Critical,
-		Cause: "the file was copied or changed by hand: keys must be for the agent's user alone, " +
-			"and nobody else may change whom it trusts",
+		Cause: "the file was copied or changed by hand. Keys must be private to the agent's user, " +
+			"and files that the agent trusts must not be writable by others",
 	})
 	OtherUsersFiles = BadPermissions.withWording(Declaration{
 		Cause: "the files belong to another user",
@@ -40,31 +40,31 @@ var (
 		Cause: "keys are stored in locked memory, and this user's limit for it is too low",
 	})
 	DiskReadOnly = FilesUnwritable.withWording(Declaration{
-		Cause: "the file system is read-only: because of a container's mount, or after a disk error",
+		Cause: "the file system is read-only because of a container mount or a disk error",
 	})
 	DiskFull = FilesUnwritable.withWording(Declaration{
 		Cause: "the disk is full",
 	})
 	ExpiredLongAgo = Expired.withWording(Declaration{
-		Cause: "this host was off, or reached no keeper, for more than 30 days after the expiry",
+		Cause: "this host was down or could not reach a keeper for more than 30 days after its certificate expired",
 	})
 	AddressInUse = CannotListen.withWording(Declaration{
-		Cause: "another program listens there",
+		Cause: "another program is listening on that address",
 	})
 	PortPrivileged = CannotListen.withWording(Declaration{
 		Cause: "ports below 1024 need root privileges, and the agent drops them before it listens",
 	})
 	AddressNotHere = AddressMissing.withWording(Declaration{
-		Cause: "its network is not up yet, the address is mistyped, or the settings belong to another host",
+		Cause: "the network is not up yet, the address is mistyped, or the settings belong to another host",
 	})
 	ProgramMissing = HandlerCannotRun.withWording(Declaration{
 		Cause: "the program does not exist at this path",
 	})
 	HandlerUnsupported = HandlerCannotRun.withWording(Declaration{
-		Cause: "the settings require something that this host lacks or does not allow",
+		Cause: "the settings require something that this host does not have or does not allow",
 	})
 	UnknownError = Unknown.withWording(Declaration{
-		Cause: "see the log of the agent",
+		Cause: "see the agent's log",
 	})
 )
 
@@ -72,94 +72,97 @@ var (
 var (
 	AddressHeld = CannotListen.withWording(Declaration{
 		Text:  "{1}",
-		Cause: "{2}, listens there",
-		Fix:   Do("{} ends it. Or name another address by --{4}", Here("kill {3}")),
+		Cause: "{2}, is listening on that address",
+		Fix:   Do("stop it with {}, or choose another address with --{4}", Here("kill {3}")),
 	})
 	OtherUsersHome = BadPermissions.withWording(Declaration{
-		Text: "{1} belongs to user {2}, and this is root",
-		Cause: "the agent is started as that user; or the files kept their owner when they were copied from " +
+		Text: "{1} belongs to user {2}, but you are running as root",
+		Cause: "either the agent runs as that user, or the files kept their owner when they were copied from " +
 			"another host",
-		Fix: Do("{} checks as that user. If root starts the agent, {}",
+		Fix: Do("to check as that user, run {}. If you start the agent as root, run {}",
 			Here("sudo -u {2} secgossip --home {1} doctor"), Here("chown -R 0:0 {1}")),
 	})
 	HomeCertificateEnds = CertificateEnds.withWording(Declaration{
-		Text:  "the certificate of {1} ends at {2}",
-		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
-		Fix:   Do("start the agent and make sure that a keeper runs, so that the certificate is renewed automatically"),
+		Text:  "the certificate for {1} expires at {2}",
+		Cause: "this host was down, or its agent cannot reach a keeper to renew the certificate",
+		Fix: Do("start the agent and make sure that a keeper is running. " +
+			"The certificate is then renewed automatically"),
 	})
 	HomeCertificateExpired = Expired.withWording(Declaration{
-		Text:  "the certificate of {1} has expired, at {2}",
-		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
-		Fix: Do("start the agent and make sure that a keeper runs: until {3}, " +
-			"the certificate is renewed automatically"),
+		Text:  "the certificate for {1} expired at {2}",
+		Cause: "this host was down, or its agent cannot reach a keeper to renew the certificate",
+		Fix: Do("start the agent and make sure that a keeper is running. " +
+			"The certificate can still be renewed automatically until {3}"),
 	})
 	HandlerFileSkipped = FileSkipped.withWording(Declaration{
 		Fix: Do("{2}; if the file should not run, add .disabled to its name"),
 	})
 	DiskAlmostFull = DiskFull.withWording(Declaration{
-		Text: "{1} has {2} KiB left on its disk, and an agent needs up to {3}",
-		Fix: Do("free some space: {} shows the disk usage, and {} shows the largest folders",
+		Text: "{1} has only {2} KiB of free disk space, but the agent needs up to {3} KiB",
+		Fix: Do("free up some space. Check disk usage with {}, and find the largest folders with {}",
 			Here("df -h {1}"), Here("du -xh {1} | sort -h | tail")),
 	})
 	NoInodes = DiskAlmostFull.withWording(Declaration{
-		Text: "the disk of {1} has no free inodes",
+		Text: "the disk that holds {1} has no free inodes",
 	})
 	NameUnknown = declare(Declaration{
 		Code: "name-unknown", Severity: Critical, Kind: Network,
-		Text:  "the agent should join through {1}, which cannot be looked up: {2}",
-		Cause: "the name is mistyped, or is not known to the name servers of this host",
-		Fix:   Do("correct it in {3}, or use the IP address there"),
+		Text:  "cannot resolve the join address {1}: {2}",
+		Cause: "the name is mistyped, or this host's name servers do not know it",
+		Fix:   Do("correct it in {3}, or use the IP address instead"),
 	})
 	NoNameServer = NameUnknown.withWording(Declaration{
-		Cause: "no name server answers this host",
-		Fix:   Do("{} lists the name servers: correct it, or use the IP address in {3}", Here("cat /etc/resolv.conf")),
+		Cause: "this host's name servers are not responding",
+		Fix: Do("check the name servers with {} and correct them, or use the IP address in {3}",
+			Here("cat /etc/resolv.conf")),
 	})
 	AdvertisedElsewhere = declare(Declaration{
 		Code: "advertise", Severity: Advice, Kind: Network,
-		Text:  "this host advertises the address {1}, which none of its interfaces has",
-		Cause: "port mapping, which is fine; or the home was copied from another host, or this one has moved",
-		Fix:   Do("if it is wrong, correct `advertise` in {2}, and restart the agent"),
+		Text: "this host advertises the address {1}, which is not on any of its interfaces",
+		Cause: "this is normal with port forwarding. Otherwise the home was copied from another host, " +
+			"or this host's address changed",
+		Fix: Do("if the address is wrong, correct `advertise` in {2} and restart the agent"),
 	})
 	OnlyPrivateAddresses = AdvertisedElsewhere.withWording(Declaration{
-		Text: "this host advertises only private addresses, which members in other networks cannot reach{1}",
-		Cause: "NAT, as on a cloud host. The cluster works while a reachable member runs, " +
-			"but `members --line` may list an address that does not work",
+		Text: "this host advertises only private addresses, which hosts in other networks cannot reach{1}",
+		Cause: "this host is behind NAT, which is common in the cloud. The cluster works as long as a " +
+			"reachable host is running, but `members --line` may list an address that does not work",
 		Fix: Do("if this host has a public address, set `advertise` to that address, and restart the agent"),
 	})
 	ListedPrivately = AdvertisedElsewhere.withWording(Declaration{
-		Text:  "this host lists private addresses that it cannot reach, for {1}",
-		Cause: "these members are in another network, so other members forward their packets",
-		Fix:   Do("if such a member has a public address, set `advertise` there, and restart its agent"),
+		Text:  "this host cannot reach the private addresses that it lists for {1}",
+		Cause: "these hosts are in another network, so other hosts forward their packets",
+		Fix:   Do("if one of them has a public address, set `advertise` on that host and restart its agent"),
 	})
 	ClockUnsynchronized = declare(Declaration{
 		Code: "clock-unsynchronized", Severity: Advice, Kind: Clock,
-		Text:  "the kernel reports that the clock of this host is not synchronized",
-		Cause: "no time service runs, or it has reached no time server yet",
-		Fix: Do("{} synchronizes the clock: members whose clocks differ by more than 2 minutes do not accept "+
-			"each other",
+		Text:  "the kernel reports that this host's clock is not synchronized",
+		Cause: "no time service is running, or it has not reached a time server yet",
+		Fix: Do("sync the clock with {}. Hosts reject each other if their clocks differ by more than 2 minutes",
 			Here("timedatectl set-ntp true")),
 	})
 	SandboxReduced = declare(Declaration{
 		Code: "sandbox-reduced", Severity: Advice, Kind: Handlers,
-		Text:  "handlers run without a layer of their sandbox: {1}",
+		Text:  "handlers run without one of the sandbox layers: {1}",
 		Cause: "{2}",
-		Fix:   Do("{} lists the other layers, which remain in effect", Here("secgossip handlers")),
+		Fix:   Do("to see the layers that are still in effect, run {}", Here("secgossip handlers")),
 	})
 	AgentStopped = declare(Declaration{
 		Code: "agent-stopped", Severity: Critical,
-		Text:  "the agent of this host does not run",
+		Text:  "the agent is not running on this host",
 		Cause: "it was never started, or it was stopped",
 		Fix:   Do("{1}"),
 	})
 	AgentCannotStart = AgentStopped.withWording(Declaration{
-		Cause: "the problems above, or it was never started",
-		Fix:   Do("fix the problems above, and then {1}"),
+		Cause: "the problems above prevent it from starting, or it was never started",
+		Fix:   Do("fix the problems above, then run {1}"),
 	})
 	AgentSilent = declare(Declaration{
 		Code: "agent-unreachable", Severity: Critical,
-		Text:  "the agent of this host runs and does not answer: {1}",
+		Text:  "the agent on this host is running but not responding: {1}",
 		Cause: "the agent is still waiting to start, or is stuck",
-		Fix:   Do("{}, or the agent's log elsewhere, shows what it waits for", Here("journalctl -u secgossip -n 20")),
+		Fix: Do("to see what the agent is waiting for, check its log, for example with {}",
+			Here("journalctl -u secgossip -n 20")),
 	})
 )
 
@@ -168,34 +171,34 @@ var (
 var (
 	SmallMTU = declare(Declaration{
 		Code: "mtu", Severity: Warning, Kind: Network,
-		Text: "short UDP packets of other members reach this host at {1}, but packets of 1,244 bytes do not",
-		Cause: "a link on the way, such as a tunnel, has a smaller MTU, " +
-			"and the ICMP messages that report this are dropped",
-		Fix: Do("{} shows the MTU of each link: raise it to 1280 or more by {}, "+
-			"on both hosts and the routers between; or let ICMP through their firewalls",
+		Text: "small UDP packets from other hosts reach this host at {1}, but 1,244-byte packets do not",
+		Cause: "a link on the path, such as a tunnel, has a smaller MTU, " +
+			"and the ICMP messages that report this are being dropped",
+		Fix: Do("check the MTUs with {}, and raise them to at least 1280 with {} on both hosts and the "+
+			"routers in between. Or allow ICMP through their firewalls",
 			Here("ip link"), Here("ip link set mtu 1280 dev DEVICE")),
 	})
 	OtherHostAnswers = AdvertisedElsewhere.withWording(Declaration{
 		Text: "another host answers at {1}, the address that this host advertises",
-		Cause: "the settings were copied from another host, this host has moved, " +
-			"or port mapping leads to another host",
-		Fix: Do("correct `advertise` in the settings{3}, and restart the agent"),
+		Cause: "the settings were copied from another host, this host's address changed, " +
+			"or the port is forwarded to another host",
+		Fix: Do("correct this host's `advertise` setting{3}. Then restart the agent"),
 	})
 	PortBlocked = declare(Declaration{
 		Code: "port-blocked", Severity: Critical, Kind: Network,
-		Text:  "no member reaches this host at {1}, by UDP or TCP",
-		Cause: "a firewall, or port mapping that does not lead here",
-		Fix:   Do("{2}. Behind port mapping, forward both, and set `advertise` to the public address{3}"),
+		Text:  "no other host reaches this host at {1} over UDP or TCP",
+		Cause: "a firewall is blocking the port, or the port is not forwarded to this host",
+		Fix:   Do("{2}. Behind NAT, forward both TCP and UDP, and set `advertise` to the public address{3}"),
 	})
 	OnlyTCPArrives = UDPBlocked.withWording(Declaration{
-		Text: "no UDP packet of other members reaches this host at {1}, but TCP does: the cluster works, " +
-			"but more slowly",
-		Cause: "a firewall drops UDP, or port mapping forwards only TCP",
+		Text: "no UDP traffic from other hosts reaches this host at {1}, but TCP does, " +
+			"so the cluster works but is slower",
+		Cause: "a firewall is dropping UDP, or only TCP is forwarded to this host",
 		Fix:   Do("{2}"),
 	})
 	OnlyUDPArrives = TCPBlocked.withWording(Declaration{
-		Text:  "no member can open a TCP connection to this host at {1}, but UDP works",
-		Cause: "a firewall drops TCP, or port mapping forwards only UDP",
+		Text:  "other hosts cannot open a TCP connection to this host at {1}, but UDP works",
+		Cause: "a firewall is dropping TCP, or only UDP is forwarded to this host",
 		Fix:   Do("{2}"),
 	})
 )
