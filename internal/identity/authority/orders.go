@@ -13,7 +13,7 @@ import (
 
 // errNotRenewable is returned for the renewal of a client that was issued for a limited time.
 var errNotRenewable = errors.New(
-	"the token ends before the certificate: it was made for a shorter time, and is not renewed")
+	"the token is not renewable, because it was issued for a shorter time than the certificate")
 
 // Node is an Order for the certificate and credential of a node.
 type Node struct {

@@ -26,7 +26,7 @@ func VerifyClient(
 	}
 	token, err := rpcauth.NewVerifier(trust).VerifyToken(rawToken, verifyAt)
 	if err == nil && (token.Subject != identity.Name || !token.Key.Equal(identity.Key)) {
-		err = fmt.Errorf("%w: the token of %q with the certificate of %q",
+		err = fmt.Errorf("%w: the token is for %q, but the certificate is for %q",
 			pki.ErrMismatch, token.Subject, identity.Name)
 	}
 	return ClientRenewal{chain[0], token}, err

@@ -41,7 +41,7 @@ func maskKnockSecret(conn Conn, secret []byte) error {
 	}
 	defer clear(pad)
 	if len(secret) != len(pad) {
-		return errors.New("a knock secret has 32 bytes")
+		return errors.New("the knock secret must be 32 bytes long")
 	}
 	for i := range secret {
 		secret[i] ^= pad[i]

@@ -8,11 +8,12 @@ import (
 
 var (
 	// ErrNone is returned if a text does not contain the prefix of an invitation.
-	ErrNone = fmt.Errorf("%w: the input has no text that begins with %s", ErrInvitation, prefix)
+	ErrNone = fmt.Errorf("%w: expected text that starts with %s", ErrInvitation, prefix)
 	// ErrIncompleteInvitation is returned if a text contains only a truncated or altered invitation.
-	ErrIncompleteInvitation = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
+	ErrIncompleteInvitation = fmt.Errorf("%w: it is incomplete or was altered", ErrInvitation)
 	// ErrSeveral is returned if a text contains different invitations.
-	ErrSeveral = fmt.Errorf("%w: there are several; enter the one for this host", ErrInvitation)
+	ErrSeveral = fmt.Errorf("%w: the input contains several invitations; enter only the one for this host",
+		ErrInvitation)
 )
 
 // minTextLength is a lower bound for the length of an invitation, because a digit holds less than 6 bits.

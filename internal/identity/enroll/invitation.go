@@ -110,19 +110,19 @@ func checksum(raw []byte) []byte {
 func decodeLine(text string) ([]byte, error) {
 	body, ok := strings.CutPrefix(text, prefix)
 	if !ok {
-		return nil, fmt.Errorf("%w: it begins with %s", ErrInvitation, prefix)
+		return nil, fmt.Errorf("%w: it must start with %s", ErrInvitation, prefix)
 	}
 	if len(text) > MaxTextLength {
-		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d",
+		return nil, fmt.Errorf("%w: expected at most %d characters, got %d",
 			ErrInvitation, MaxTextLength, len(text))
 	}
 	number, ok := new(big.Int).SetString(body, textBase)
 	if !ok || number.Text(textBase) != body { // SetString also accepts a sign and leading zeros
-		return nil, fmt.Errorf("%w: it holds letters and digits only", ErrInvitation)
+		return nil, fmt.Errorf("%w: it must contain only letters and digits", ErrInvitation)
 	}
 	raw := number.Bytes()
 	if len(raw) < fixedSize || !bytes.Equal(checksum(raw[:len(raw)-checksumSize]), raw[len(raw)-checksumSize:]) {
-		return nil, fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
+		return nil, fmt.Errorf("%w: it is incomplete or was altered", ErrInvitation)
 	}
 	return raw, nil
 }
@@ -130,7 +130,7 @@ func decodeLine(text string) ([]byte, error) {
 // parseInvitation parses the result of decodeLine.
 func parseInvitation(raw []byte) (Invitation, error) {
 	if raw[0] != version && raw[0] != sharedVersion {
-		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one",
+		return Invitation{}, fmt.Errorf("%w: it was created by a newer version; upgrade secgossip on this host",
 			ErrInvitation)
 	}
 	i := Invitation{IsShared: raw[0] == sharedVersion}
@@ -141,18 +141,19 @@ func parseInvitation(raw []byte) (Invitation, error) {
 	for raw = raw[4:]; len(raw) > 0; {
 		size := int(raw[0])
 		if len(raw) < 1+size+2 {
-			return Invitation{}, fmt.Errorf("%w: an address is cut off", ErrInvitation)
+			return Invitation{}, fmt.Errorf("%w: it contains a truncated address", ErrInvitation)
 		}
 		addr, ok := netip.AddrFromSlice(raw[1 : 1+size])
 		port := binary.BigEndian.Uint16(raw[1+size:])
 		if !ok || addr.Is4In6() || addr.IsUnspecified() || port == 0 {
-			return Invitation{}, fmt.Errorf("%w: an address is invalid", ErrInvitation)
+			return Invitation{}, fmt.Errorf("%w: it contains an invalid address", ErrInvitation)
 		}
 		i.Addresses = append(i.Addresses, netip.AddrPortFrom(addr, port))
 		raw = raw[1+size+2:]
 	}
 	if len(i.Addresses) == 0 || len(i.Addresses) > MaxAddresses {
-		return Invitation{}, fmt.Errorf("%w: %d addresses, want 1 to %d", ErrInvitation, len(i.Addresses), MaxAddresses)
+		return Invitation{}, fmt.Errorf("%w: it contains %d addresses, expected 1 to %d",
+			ErrInvitation, len(i.Addresses), MaxAddresses)
 	}
 	return i, nil
 }

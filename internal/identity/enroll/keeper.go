@@ -10,7 +10,7 @@ import (
 )
 
 // errWrongConnection is returned if a request was signed for another connection.
-var errWrongConnection = errors.New("request: made for another connection")
+var errWrongConnection = errors.New("the request was signed for a different connection")
 
 // Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. The host receives
 // the root certificate and the trust lists from trust.

@@ -60,7 +60,7 @@ type KeyRequest struct {
 func (k Keys) Sign(w KeyRequest, channel, cluster [32]byte) ([]byte, error) {
 	public, ok := w.SigningKey.Public().(ed25519.PublicKey)
 	if !ok {
-		return nil, fmt.Errorf("a host has an Ed25519 key, not %T", w.SigningKey.Public())
+		return nil, fmt.Errorf("expected an Ed25519 key, got %T", w.SigningKey.Public())
 	}
 	context := cose.Context(requestLabel, cluster)
 	inner, err := cose.SignBody(k.host, context, requestBody{channel, [32]byte(public), w.Agreement, w.Name})
@@ -93,10 +93,10 @@ func ParseRequest(raw []byte) (*Request, error) {
 func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	context := cose.Context(requestLabel, cluster)
 	if err := r.innerMessage.Verify(v.HostKey, context); err != nil {
-		return fmt.Errorf("request: not made with this invitation: %w", err)
+		return fmt.Errorf("the request was not signed with this invitation: %w", err)
 	}
 	if err := r.outerMessage.Verify(r.SigningKey[:], context); err != nil {
-		return fmt.Errorf("request: not made by the holder of the key: %w", err)
+		return fmt.Errorf("the request was not signed by the key's owner: %w", err)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (a *Answer) checkAnswer() error {
 		ok = ok && len(addr) <= maxAddress
 	}
 	if !ok {
-		return errors.New("answer: outside its limits")
+		return errors.New("the keeper's answer has a field that is too long or out of range")
 	}
 	return nil
 }
@@ -194,10 +194,10 @@ const year9999 = 253402300799000
 func parseWelcome(raw []byte) (welcome, error) {
 	var w welcome
 	if err := cose.Unmarshal(raw, &w); err != nil {
-		return welcome{}, fmt.Errorf("welcome: %w", err)
+		return welcome{}, fmt.Errorf("invalid greeting from the keeper: %w", err)
 	}
 	if len(w.Root) > maxSignedSize || w.Millis > year9999 {
-		return welcome{}, errors.New("welcome: outside its limits")
+		return welcome{}, errors.New("the keeper's greeting has a field that is too long or out of range")
 	}
 	return w, nil
 }
@@ -205,7 +205,7 @@ func parseWelcome(raw []byte) (welcome, error) {
 // writeMessage sends a message with a 2-byte length prefix.
 func writeMessage(to io.Writer, message []byte) error {
 	if len(message) > maxMessage {
-		return fmt.Errorf("a message of %d bytes: the limit is %d", len(message), maxMessage)
+		return fmt.Errorf("the message is too large (%d bytes, limit %d)", len(message), maxMessage)
 	}
 	_, err := to.Write(appendMessage(nil, message))
 	return err
@@ -219,7 +219,7 @@ func readMessage(from io.Reader) ([]byte, error) {
 	}
 	length := binary.BigEndian.Uint16(size[:])
 	if length > maxMessage {
-		return nil, fmt.Errorf("a message of %d bytes: the limit is %d", length, maxMessage)
+		return nil, fmt.Errorf("the message is too large (%d bytes, limit %d)", length, maxMessage)
 	}
 	message := make([]byte, length)
 	if _, err := io.ReadFull(from, message); err != nil {

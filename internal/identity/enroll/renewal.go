@@ -47,10 +47,10 @@ func ParseRenewal(raw []byte) (*Renewal, error) {
 		return nil, fmt.Errorf("renewal: %w", err)
 	}
 	if body.IssuedAt > year9999 {
-		return nil, errors.New("renewal: a time is out of range")
+		return nil, errors.New("renewal: the timestamp is out of range")
 	}
 	if client := len(body.Token) > 0; client == (len(body.Credential) > 0) || client != (len(body.Certificate) > 0) {
-		return nil, errors.New("renewal: want a credential, or a certificate and a token")
+		return nil, errors.New("renewal: expected either a credential, or a certificate and a token")
 	}
 	return &Renewal{
 		body.Credential, body.Issuer, time.UnixMilli(int64(body.IssuedAt)), body.Certificate, body.Token, message,

@@ -47,7 +47,7 @@ func Open(path string, cluster pki.ClusterID) (*Book, error) {
 		err = cose.Unmarshal(raw, &body)
 	}
 	if err == nil && (body.Format != bookFormat || body.Cluster != cluster) {
-		err = errors.New("of another cluster or a later version")
+		err = errors.New("the file belongs to another cluster, or was written by a newer version")
 	}
 	if err == nil {
 		b.list, err = Parse(body.Enrollments)

@@ -45,7 +45,7 @@ const lengthSize = 2
 // Parse parses and validates the output of Encode, which may come from another keeper.
 func Parse(raw []byte) (l List, err error) {
 	if len(raw) > MaxSize {
-		return nil, fmt.Errorf("enrollments: %d bytes, at most %d", len(raw), MaxSize)
+		return nil, fmt.Errorf("the enrollment list is too large (%d bytes, limit %d)", len(raw), MaxSize)
 	}
 	for len(raw) > 0 {
 		size := math.MaxInt
@@ -53,7 +53,7 @@ func Parse(raw []byte) (l List, err error) {
 			size = int(binary.BigEndian.Uint16(raw)) + lengthSize
 		}
 		if size > len(raw) {
-			return nil, errors.New("enrollments: cut off")
+			return nil, errors.New("the enrollment list is truncated")
 		}
 		var enrollment Enrollment
 		if err = cose.Unmarshal(raw[lengthSize:size], &enrollment); err == nil {

@@ -45,10 +45,10 @@ func ParseAgent(text string) (Agent, error) {
 		_, err = url.Parse("https://" + addr) // rejects named ports and control characters
 	}
 	if err != nil || !isStorableAddress(addr) {
-		return Agent{}, fmt.Errorf("RPC address %q: want HOST:PORT", text)
+		return Agent{}, fmt.Errorf("RPC address %q: expected HOST:PORT", text)
 	}
 	if _, err := pki.ParseName(strings.NewReplacer("*", "x", "?", "x").Replace(node)); named && err != nil {
-		return Agent{}, fmt.Errorf("RPC address %q: want NODE@HOST:PORT: %w", text, err)
+		return Agent{}, fmt.Errorf("RPC address %q: expected NODE@HOST:PORT: %w", text, err)
 	}
 	return Agent{Addr: addr, Node: node}, nil
 }

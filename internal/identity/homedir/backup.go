@@ -201,7 +201,7 @@ func (a *archive) addFileWith(read func(path string) ([]byte, error), path, name
 		a.largestPath, a.largestSize = path, info.Size()
 	}
 	if err == nil && info.Size()+int64(a.buffer.Len()) > keyring.MaxArchive {
-		err = problem.New(fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20,
+		err = problem.New(fmt.Errorf("the backup would exceed %d MiB; %s alone takes %d MiB", keyring.MaxArchive>>20,
 			a.largestPath, a.largestSize>>20),
 			"move unrelated files out of the home")
 	}
@@ -265,7 +265,7 @@ func WriteBackup(path string, sealed []byte) error {
 	err := writeSecret(path, sealed)
 	if errors.Is(err, fs.ErrNotExist) {
 		folder := strconv.Quote(filepath.Dir(path))
-		return problem.New(err, "nothing was changed; create the folder {}, or name another file", folder)
+		return problem.New(err, "nothing was changed; create the folder {}, or specify another file", folder)
 	}
 	return err
 }

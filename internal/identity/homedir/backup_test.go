@@ -337,7 +337,7 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 		}
 	}
 	_, err = Home(filepath.Join(folder, "home")).Restore(t.Context(), RestoreOptions{bytes.NewReader(good), []byte("incorrect horse")}, time.Now())
-	wantHint(t, err, keyring.ErrWrongKey, "the passphrase that `secgossip backup` was given")
+	wantHint(t, err, keyring.ErrWrongKey, "the passphrase that you entered for `secgossip backup`")
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
 		t.Errorf("%v is left (%v)", left, err)
 	}

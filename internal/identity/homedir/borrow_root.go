@@ -55,8 +55,8 @@ func (h Home) LockRoot(ctx context.Context) (release func(), err error) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return nil, ErrInterrupted
 			}
-			return nil, problem.New(fmt.Errorf("another command uses the cluster's root in %s", h),
-				"nothing was changed; try again when that command has ended")
+			return nil, problem.New(fmt.Errorf("another command is using the root key in %s", h),
+				"nothing was changed; try again when that command has finished")
 		}
 	}
 }

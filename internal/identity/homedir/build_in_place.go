@@ -105,7 +105,7 @@ func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
 	h.forbidListing()
 	lock, err := h.Lock()
 	if err != nil {
-		return problem.New(fmt.Errorf("another process is using %s", h), "try again when it has ended")
+		return problem.New(fmt.Errorf("another process is using %s", h), "try again when that process has exited")
 	}
 	defer lock.Close()
 	if !h.isPrepared() { // the previous holder of the lock has added an identity

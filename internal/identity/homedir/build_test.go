@@ -57,8 +57,8 @@ func TestAHomeThatFailsHalfWayLeavesNothing(t *testing.T) {
 func TestWriteErrorsHaveAHint(t *testing.T) {
 	for cause, says := range map[error]string{
 		syscall.ENOSPC: "free some space",
-		syscall.EROFS:  "name a folder that you may write to",
-		syscall.EACCES: "name a folder that you may write to",
+		syscall.EROFS:  "specify a writable folder",
+		syscall.EACCES: "specify a writable folder",
 	} {
 		err := Home(filepath.Join(t.TempDir(), "home")).buildAtomically(t.Context(), func(draft Home) error {
 			return &fs.PathError{Op: "write", Path: draft.filePath(fileBundle), Err: cause}

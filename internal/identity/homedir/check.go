@@ -94,7 +94,7 @@ func refuseMemoryOnlyKeeper(own *pki.Credential) error {
 	if !own.HasRole(pki.RoleKeeper) {
 		return nil
 	}
-	return problem.New(fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrNotForKeeper),
-		"take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the "+
-			"epochs on the keeper's disk")
+	return problem.New(fmt.Errorf("%w: keepers must store their gossip keys on disk", ErrNotForKeeper),
+		"remove `keyring: memory` from this host's settings. If all hosts lose power, the cluster needs the gossip "+
+			"keys on the keeper's disk")
 }

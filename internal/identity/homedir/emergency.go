@@ -115,7 +115,7 @@ func readTheftRecord[Record Emergency | StolenRoot](path string) (*Record, error
 	record := new(Record)
 	if err := json.Unmarshal(text, record); err != nil {
 		return nil, problem.New(fmt.Errorf("%q is damaged: %w", path, err),
-			"remove that file, and repeat the eviction of the stolen laptop. Give --since a date or a time, and no age")
+			"remove that file, and evict the stolen laptop again. Pass a date or a time to --since, not a duration")
 	}
 	return record, nil
 }

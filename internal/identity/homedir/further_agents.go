@@ -40,14 +40,15 @@ func ParseAgents(text string) (agents []Agent, err error) {
 			return nil, err
 		}
 		if i > 0 && agent.Node == "" {
-			return nil, fmt.Errorf("RPC address %q: want NODE@HOST:PORT for each further agent", item)
+			return nil, fmt.Errorf("RPC address %q: expected NODE@HOST:PORT for each additional agent", item)
 		}
 		if !slices.ContainsFunc(agents, func(a Agent) bool { return a.Addr == agent.Addr }) {
 			agents = append(agents, agent)
 		}
 	}
 	if len(agents) > MaxClientAgents {
-		return nil, fmt.Errorf("%d agents: a client has at most %d", len(agents), MaxClientAgents)
+		return nil, fmt.Errorf("too many agents: got %d, but a client can have at most %d",
+			len(agents), MaxClientAgents)
 	}
 	return agents, nil
 }

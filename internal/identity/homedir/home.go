@@ -40,7 +40,7 @@ func Default() (Home, error) {
 	}
 	user, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("finding a home: %w; name one by --home", err)
+		return "", fmt.Errorf("cannot determine the home folder: %w; specify it with --home", err)
 	}
 	return Home(filepath.Join(user, ".config", "secgossip")), nil
 }
@@ -167,10 +167,10 @@ func homeFileExists(path string) bool {
 var ErrMissing = errors.New("not set up")
 
 // ErrNotForKeeper is returned if a keeper has a setting that only other nodes may have.
-var ErrNotForKeeper = errors.New("not for a keeper")
+var ErrNotForKeeper = errors.New("not allowed on a keeper")
 
 // ErrExists is returned if an operation would overwrite an existing home or identity.
 var ErrExists = errors.New("already set up")
 
 // ErrInterrupted is returned if an operation was cancelled before it changed anything.
-var ErrInterrupted = errors.New("interrupted; nothing was made")
+var ErrInterrupted = errors.New("interrupted; nothing was created")

@@ -337,9 +337,9 @@ func (h Home) readToken() (raw []byte, claims *rpcauth.Token, err error) {
 	case token == "":
 		err = fmt.Errorf("%w: the file is empty", keyring.ErrDamaged)
 	case control >= 0:
-		err = fmt.Errorf("%w: it holds the control character %q", keyring.ErrDamaged, token[control])
+		err = fmt.Errorf("%w: it contains the control character %q", keyring.ErrDamaged, token[control])
 	case strings.Count(token, rpcauth.TokenText(nil)) > 1:
-		err = fmt.Errorf("%w: it holds more than one token: leave one in it", keyring.ErrDamaged)
+		err = fmt.Errorf("%w: it contains more than one token; keep only one", keyring.ErrDamaged)
 	}
 	return nil, nil, h.explainIdentityError(fileClientToken, err)
 }
@@ -450,7 +450,7 @@ func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 	trust, err := pki.ParseBundle(bundle)
 	if err != nil {
 		return nil, problem.New(fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
-			"copy {} from another host of this cluster: it is the same everywhere and is not secret", fileBundle)
+			"copy {} from another host in this cluster; it is the same everywhere and is not secret", fileBundle)
 	}
 	return trust, nil
 }

@@ -235,7 +235,7 @@ func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 		if err == nil && name == fileClientToken {
 			err = tokenError(t, h)
 		}
-		if err == nil || !strings.Contains(hintOf(err), "copy one whole home here") {
+		if err == nil || !strings.Contains(hintOf(err), "copy one complete home here") {
 			t.Errorf("got %v with the hint %q, want to be told that this is from several homes", err, hintOf(err))
 		}
 	})
@@ -255,7 +255,7 @@ func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 			}
 			return
 		}
-		if err == nil || !strings.Contains(hintOf(err), "copy one whole home here") {
+		if err == nil || !strings.Contains(hintOf(err), "copy one complete home here") {
 			t.Errorf("got %v with the hint %q, want to be told that this is from several homes", err, hintOf(err))
 		}
 	})
@@ -267,7 +267,7 @@ func TestAWholeForeignNodeIsRefused(t *testing.T) {
 	for _, name := range nodeFiles[1:] {
 		copyFile(t, h, homes(t).foreignHome, name)
 	}
-	wantHint(t, loadNode(h), pki.ErrForeign, "copy one whole home here")
+	wantHint(t, loadNode(h), pki.ErrForeign, "copy one complete home here")
 }
 
 func TestSecretsThatOthersCouldReachAreRefused(t *testing.T) {
@@ -307,7 +307,7 @@ func TestOtherKeysThanTheCertifiedOnesAreRefused(t *testing.T) {
 			if err := errors.Join(os.Remove(h.filePath(name)), store(h.filePath(name), locker.Locker)); err != nil {
 				t.Fatal(err)
 			}
-			wantHint(t, loadNode(h), pki.ErrMismatch, "copy one whole home here")
+			wantHint(t, loadNode(h), pki.ErrMismatch, "copy one complete home here")
 		})
 	}
 }
@@ -355,7 +355,7 @@ func TestATokenForAnotherKeyOfTheSameNameIsSeen(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyFile(t, h, again, fileClientToken)
-	wantHint(t, tokenError(t, h), pki.ErrMismatch, "copy one whole home here")
+	wantHint(t, tokenError(t, h), pki.ErrMismatch, "copy one complete home here")
 }
 
 // A user who can write to the bundle controls which root CA this host trusts.
@@ -417,7 +417,7 @@ func TestMissingHomeHasAHint(t *testing.T) {
 	for what, err := range map[string]error{"node": loadNode(h), "client": loadClient(h)} {
 		t.Run(what, func(t *testing.T) { wantHint(t, err, ErrMissing, "`secgossip init --cluster NAME --node NAME`") })
 	}
-	wantHint(t, loadNode(homes(t).client), ErrMissing, "the home of a client")
+	wantHint(t, loadNode(homes(t).client), ErrMissing, "this home belongs to a client")
 	wantHint(t, loadClient(homes(t).node), ErrMissing, "secgossip invite client")
 }
 

@@ -36,13 +36,13 @@ func (h Home) Lock() (*os.File, error) {
 	}
 	folder.Close()
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = fmt.Errorf("another agent is running with %s", h)
+		err = fmt.Errorf("another agent is already using %s", h)
 		if pid := h.LockedBy(); pid != "" {
 			err = fmt.Errorf("%w: process %s", err, pid)
 		}
-		return nil, problem.New(err, "stop that one first, or name another home by --home")
+		return nil, problem.New(err, "stop that agent first, or specify another home with --home")
 	}
-	return nil, fmt.Errorf("locking %s: %w", h, err)
+	return nil, fmt.Errorf("cannot lock %s: %w", h, err)
 }
 
 // lockFolder locks a folder. It fails immediately if another process holds the lock.

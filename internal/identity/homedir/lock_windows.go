@@ -14,8 +14,8 @@ import (
 func (h Home) Lock() (*os.File, error) {
 	lock, err := lockFolder(string(h))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, problem.New(fmt.Errorf("another agent is running with %s", h),
-			"stop that one first, or name another home by --home")
+		return nil, problem.New(fmt.Errorf("another agent is already using %s", h),
+			"stop that agent first, or specify another home with --home")
 	}
 	return lock, err
 }

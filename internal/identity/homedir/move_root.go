@@ -20,10 +20,10 @@ import (
 func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
-		return problem.New(fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing),
-			"there is nothing to do, unless another host has it")
+		return problem.New(fmt.Errorf("%s does not contain the root key%.0w", h, ErrMissing),
+			"if another host has the root key, run this there. Otherwise, there is nothing to do")
 	case h.HasNextRoot():
-		return problem.New(errors.New("the root is being replaced"), "complete that first, by {}",
+		return problem.New(errors.New("a root key rotation is in progress"), "finish it first with {}",
 			problem.Here("secgossip pki rotate"))
 	}
 	if !homeFileExists(backupPath) {
@@ -60,7 +60,7 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	defer file.Close()
 	_, files, err := openBackup(RestoreOptions{Source: file, Passphrase: passphrase})
 	if err != nil {
-		return fmt.Errorf("%s, which has to hold the root: %w", path, err)
+		return fmt.Errorf("cannot verify that %s contains the root key: %w", path, err)
 	}
 	defer wipeEntries(files)
 	own, err := os.ReadFile(h.filePath(fileRootKey))
@@ -70,8 +70,8 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	if !slices.ContainsFunc(files, func(f backupEntry) bool {
 		return f.name == fileRootKey && bytes.Equal(f.content, own)
 	}) {
-		return problem.New(fmt.Errorf("%s has another root than this home, or none: nothing was removed", path),
-			"name a new file")
+		return problem.New(fmt.Errorf("%s does not contain this home's root key, so nothing was removed", path),
+			"specify a file that does not exist yet")
 	}
 	return nil
 }

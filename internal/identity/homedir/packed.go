@@ -62,7 +62,7 @@ var (
 )
 
 // ErrCutOff is returned if the text of a packed home is truncated.
-var ErrCutOff = fmt.Errorf("the identity in the input is %w: it was cut off", keyring.ErrDamaged)
+var ErrCutOff = fmt.Errorf("the identity in the input is %w: it is truncated", keyring.ErrDamaged)
 
 // Pack calls issue with the path for a temporary home, and returns that home's identity files. It then removes the
 // temporary home. The caller should wipe the result.
@@ -71,7 +71,7 @@ func Pack(issue func(target Home) error) (_ *Packed, err error) {
 	folder, err := os.MkdirTemp("/dev/shm", "secgossip-issue-")
 	if err != nil {
 		if folder, err = os.MkdirTemp("", "secgossip-issue-"); err != nil {
-			return nil, problem.New(err, "nothing was issued; set TMPDIR to a folder that you may write to")
+			return nil, problem.New(err, "nothing was issued; set TMPDIR to a writable folder")
 		}
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
@@ -127,7 +127,7 @@ func ParsePacked(text []byte) (*Packed, error) {
 	end := packedEnd().FindIndex(text[:min(len(text), MaxPacked)])
 	switch {
 	case end == nil && len(text) >= MaxPacked:
-		return nil, fmt.Errorf("the identity in the input: %w: %d bytes are allowed", keyring.ErrTooLarge, MaxPacked)
+		return nil, fmt.Errorf("the identity in the input is %w: the limit is %d bytes", keyring.ErrTooLarge, MaxPacked)
 	case end == nil || begin == nil:
 		return nil, ErrCutOff
 	}
@@ -139,11 +139,11 @@ func ParsePacked(text []byte) (*Packed, error) {
 	content, err := base64.StdEncoding.AppendDecode(nil, encoded)
 	defer clear(content)
 	if err != nil || len(content) < sha256.Size {
-		return nil, damaged("a part is missing or was changed")
+		return nil, damaged("it is incomplete or was altered")
 	}
 	body, sum := content[:len(content)-sha256.Size], content[len(content)-sha256.Size:]
 	if sha256.Sum256(body) != [sha256.Size]byte(sum) {
-		return nil, damaged("a part is missing or was changed")
+		return nil, damaged("it is incomplete or was altered")
 	}
 	p := new(Packed)
 	err = json.Unmarshal(body, p)
@@ -151,13 +151,13 @@ func ParsePacked(text []byte) (*Packed, error) {
 	case p.Format > packedFormat:
 		return nil, fmt.Errorf("the identity in the input was %w", keyring.ErrNewer)
 	case err != nil || p.Format != packedFormat || len(p.Files) > maxPackedFiles:
-		return nil, damaged("it is not a home")
+		return nil, damaged("its format is invalid")
 	}
 	for i, file := range p.Files {
 		isRepeated := slices.ContainsFunc(p.Files[:i], func(other packedFile) bool { return other.Name == file.Name })
 		isReserved := strings.HasSuffix(file.Name, disk.StagedSuffix) || strings.HasSuffix(file.Name, "/"+disk.ListName)
 		if isRepeated || isReserved || !packedNamePattern().MatchString(file.Name) {
-			return nil, damaged(fmt.Sprintf("%.80q is not a file of an identity", file.Name))
+			return nil, damaged(fmt.Sprintf("it contains the unexpected file %.80q", file.Name))
 		}
 	}
 	return p, nil

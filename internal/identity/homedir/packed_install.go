@@ -91,7 +91,8 @@ func (h Home) unpackIdentity(p *Packed, order InstallOptions, now time.Time) (go
 
 func unusableInputError(err error) error {
 	return problem.New(fmt.Errorf("the identity in the input cannot be used: %w", err),
-		"nothing was changed; check the clocks of both hosts, and issue the identity again on a current member")
+		"nothing was changed; check the clocks on both hosts, and reissue the identity on a host that is currently "+
+			"in the cluster")
 }
 
 // loadUnpacked loads the client, the node and the issuing key of a draft, if p has them.
@@ -137,8 +138,9 @@ func (h Home) mergeDraftTrust(draft Home, dir StateDir) (*pki.Trust, error) {
 		return nil, err
 	}
 	if homeTrust.Cluster() != draftTrust.Cluster() {
-		return nil, problem.New(fmt.Errorf("the identity in the input is %w as the node in %s", pki.ErrForeign, h),
-			"nothing was changed; issue it on a host of this cluster, or name another folder by --home")
+		return nil, problem.New(fmt.Errorf(
+			"the identity in the input is for a different cluster than the host in %s%.0w", h, pki.ErrForeign),
+			"nothing was changed; issue it on a host in this cluster, or specify another folder with --home")
 	}
 	return homeTrust, homeTrust.Extend(draftTrust.Bundle())
 }

@@ -88,13 +88,13 @@ func (h Home) checkReplacementNode(draft Home, dir StateDir, trust *pki.Trust, n
 	own := homeCerts[0]
 	switch name := own.Subject.CommonName; {
 	case name != string(next.Name):
-		return refuse(fmt.Sprintf("as node %q, and the identity in the input is for %q", name, next.Name),
-			"issue the identity for the name of this node, or send it to another host")
+		return refuse(fmt.Sprintf("as host %q, but the identity in the input is for %q", name, next.Name),
+			"issue an identity with this host's name, or send this one to another host")
 	case h.HasIssuer() && !draft.HasIssuer():
-		return refuse("as a keeper, and the identity in the input is not a keeper", "issue it with --role keeper")
+		return refuse("as a keeper, but the identity in the input is not a keeper", "issue it with --role keeper")
 	case !own.Equal(certs[0]) && !certs[0].NotBefore.After(own.NotBefore):
-		return refuse("with a later identity, so members would refuse the identity in the input",
-			"check the clock of the issuing host, and issue the identity again")
+		return refuse("with a newer identity, so other hosts would reject the one in the input",
+			"check the clock on the issuing host, and reissue the identity")
 	}
 	return nil
 }

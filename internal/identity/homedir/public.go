@@ -85,7 +85,7 @@ func (h Home) readNodeFile(name string) ([]byte, error) {
 	}
 	content, err := io.ReadAll(io.LimitReader(file, maxIdentityFile+1))
 	if err == nil && len(content) > maxIdentityFile {
-		err = fmt.Errorf("%q: %w: %d bytes are allowed", path, keyring.ErrTooLarge, maxIdentityFile)
+		err = fmt.Errorf("%q: %w: the limit is %d bytes", path, keyring.ErrTooLarge, maxIdentityFile)
 	}
 	if err != nil {
 		return nil, h.explainFileError(name, err)
@@ -151,7 +151,7 @@ func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() 
 	}
 	if credential.Name != p.Name {
 		return nil, h.explainIdentityError(fileNodeCred,
-			fmt.Errorf("%w: of node %q, and this is %q", pki.ErrMismatch, credential.Name, p.Name))
+			fmt.Errorf("%w: the file is for host %q, but this host is %q", pki.ErrMismatch, credential.Name, p.Name))
 	}
 	return func() error { return h.replaceTrust(p.Trust, files.Bundle, trust.Issuers(), now) }, nil
 }

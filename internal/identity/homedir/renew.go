@@ -53,7 +53,7 @@ func checkSameNode(trust *pki.Trust, encoded, other []byte) error {
 		return err
 	}
 	if a.Name != b.Name || !a.SigningKey.Equal(b.SigningKey) || a.AgreementKey != b.AgreementKey {
-		return fmt.Errorf("%w: the credential is for another node or other keys", pki.ErrMismatch)
+		return fmt.Errorf("%w: the credential is for a different host or different keys", pki.ErrMismatch)
 	}
 	return nil
 }

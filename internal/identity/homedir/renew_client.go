@@ -122,11 +122,11 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 		return nil, err
 	}
 	if identity.Name != c.Name || !identity.Key.Equal(c.Key.Public()) {
-		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, identity.Name)
+		return nil, fmt.Errorf("%w: received a certificate for client %q", pki.ErrMismatch, identity.Name)
 	}
 	if inspected, err := rpcauth.InspectToken(token); err == nil {
 		if err := inspected.CheckRevoked(c.Trust); err != nil {
-			return nil, fmt.Errorf("a keeper has returned an invalid token: %w", err)
+			return nil, fmt.Errorf("a keeper returned an invalid token: %w", err)
 		}
 	}
 	renewed := *c

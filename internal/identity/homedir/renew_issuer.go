@@ -17,7 +17,7 @@ import (
 func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
 	switch {
 	case !h.HasIssuer():
-		return time.Time{}, problem.New(fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing),
+		return time.Time{}, problem.New(fmt.Errorf("%s is %w as a keeper: it has no issuing key", h, ErrMissing),
 			"run this on a keeper")
 	case !h.HasRoot():
 		return time.Time{}, h.missingRootError()

@@ -78,7 +78,7 @@ func (h Home) renewRestoredIdentity(
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed), err != nil && isClient:
 		return nil // the rest of the backup is still useful, and a keeper can issue a new client
 	case err != nil:
-		return fmt.Errorf("renewing %s: %w", name, err)
+		return fmt.Errorf("cannot renew %s: %w", name, err)
 	}
 	restored.RenewedCertificates = append(restored.RenewedCertificates, name)
 	chain := pki.EncodeCertificates(issued.Chain)
@@ -132,7 +132,7 @@ func (h Home) renewRestoredIssuer(
 	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrNotListed):
 		return by, nil // the backup is still restored
 	case err != nil:
-		return nil, fmt.Errorf("renewing the issuing CA: %w", err)
+		return nil, fmt.Errorf("cannot renew the issuing key: %w", err)
 	}
 	if err := h.replaceFile(fileIssuerCert, years); err != nil {
 		return nil, err

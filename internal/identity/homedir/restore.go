@@ -103,8 +103,8 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 		}
 	}
 	if len(root) < 2 {
-		return problem.New(errors.New("this backup has no root"),
-			"use a backup of the host that had the root key in ca/")
+		return problem.New(errors.New("this backup does not contain the root key"),
+			"use a backup from the host that had the root key in its ca/ folder")
 	}
 	defer os.RemoveAll(string(draft))
 	if err := draft.unpack(root); err != nil {
@@ -141,8 +141,10 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
 		return nil // the new root key has a different passphrase
 	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrMismatch):
-		return problem.New(fmt.Errorf("the root in the backup is %w as this home, or was replaced", pki.ErrForeign),
-			"name the home of a node of that cluster by --home, or a later backup")
+		return problem.New(fmt.Errorf(
+			"the root key in the backup belongs to a different cluster than this home, or was replaced%.0w",
+			pki.ErrForeign),
+			"use --home to specify the home of a host in that cluster, or use a newer backup")
 	case err != nil:
 		return err
 	}
@@ -178,16 +180,17 @@ func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
 	plain, err := locker.OpenArchive(order.Source)
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
-		err = problem.New(err, "a backup opens with the passphrase that {} was given: on a host with the root key, "+
-			"that is the root key's passphrase", problem.OnOther("secgossip backup"))
+		err = problem.New(err, "use the passphrase that you entered for {}. If that host had the root key, this is "+
+			"the root key's passphrase", problem.OnOther("secgossip backup"))
 	case errors.Is(err, keyring.ErrDamaged):
 		err = problem.New(err,
-			"nothing was changed; copy the file here again from where it is kept, or use another backup")
+			"nothing was changed; copy the original file here again, or use another backup")
 	case errors.Is(err, keyring.ErrForeign):
-		err = problem.New(err, "nothing was changed; name a file that {} wrote", problem.OnOther("secgossip backup"))
+		err = problem.New(err, "nothing was changed; specify a file that was created with {}",
+			problem.OnOther("secgossip backup"))
 	}
 	if err != nil {
-		return manifest{}, nil, fmt.Errorf("opening the backup: %w", err)
+		return manifest{}, nil, fmt.Errorf("cannot open the backup: %w", err)
 	}
 	defer clear(plain)
 	return parseBackup(plain)
@@ -213,7 +216,7 @@ func parseBackup(plain []byte) (backupInfo manifest, files []backupEntry, err er
 			entry.name = "."
 		}
 		if !entry.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(entry.name)) {
-			return backupInfo, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home",
+			return backupInfo, nil, fmt.Errorf("the backup has %w: %q does not belong in a home",
 				keyring.ErrForeign, header.Name)
 		}
 		if entry.content, err = io.ReadAll(archive); err != nil {
@@ -222,7 +225,8 @@ func parseBackup(plain []byte) (backupInfo manifest, files []backupEntry, err er
 		files = append(files, entry)
 	}
 	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &backupInfo) != nil {
-		return backupInfo, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)
+		return backupInfo, nil, fmt.Errorf("%w: the file was decrypted, but is not a secgossip backup",
+			keyring.ErrForeign)
 	}
 	if backupInfo.Format != backupFormat {
 		return backupInfo, nil, fmt.Errorf("the backup was %w", keyring.ErrNewer)

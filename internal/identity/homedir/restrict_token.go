@@ -9,6 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -33,18 +34,21 @@ func (h Home) NarrowToken(
 	}
 	index := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
 	if index < 0 {
-		return nil, problem.New(fmt.Errorf("no token %.64q was issued here", order.ID),
-			"{} shows the tokens of this keeper", problem.Here("secgossip pki list"))
+		return nil, problem.New(fmt.Errorf("token %.64q was not issued on this host", order.ID),
+			"to list this keeper's tokens, run {}", problem.Here("secgossip pki list"))
 	}
 	former := all[index]
 	switch {
 	case !rpcauth.Narrower(order.Grants, former.Grants):
-		return nil, problem.New(fmt.Errorf("token %s of client %q allows %q, and not all of %q", order.ID,
-			former.Subject, former.Grants, order.Grants),
-			"for more rights, issue the client again: {}",
-			problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR"))
+		command := "secgossip pki issue client " + shell.Quote(string(former.Subject))
+		for _, grant := range order.Grants {
+			command += " --grant " + shell.Quote(string(grant))
+		}
+		return nil, problem.New(fmt.Errorf("token %s of client %q has the grants %q, which do not cover all of %q",
+			order.ID, former.Subject, former.Grants, order.Grants),
+			"to add grants, reissue the client with {}", problem.Here(command+" --out DIR"))
 	case slices.Equal(order.Grants, former.Grants):
-		return nil, errors.New("these are the grants that the token has: nothing was changed")
+		return nil, errors.New("the token already has exactly these grants; nothing was changed")
 	}
 	trust, err := h.loadTrustWithRevocations(order.StateDir, now)
 	if err != nil {
@@ -60,7 +64,7 @@ func (h Home) NarrowToken(
 		return nil, err
 	}
 	if err := writeSecret(path, []byte(rpcauth.TokenText(issued.Token)+"\n")); errors.Is(err, fs.ErrExist) {
-		return nil, problem.New(err, "nothing was changed; name a file that is not there yet")
+		return nil, problem.New(err, "nothing was changed; specify a file that does not exist yet")
 	} else if err != nil {
 		return nil, err
 	}

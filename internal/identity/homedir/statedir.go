@@ -93,7 +93,7 @@ func (d StateDir) PrivatePaths() []string { return Home(d).PrivatePaths() }
 func (d StateDir) CheckWritable(h Home) error {
 	for _, path := range []string{string(d), d.statePath("node"), d.State()} {
 		if err := checkWritable(path); err != nil {
-			return problem.New(fmt.Errorf("%s: %w, and an agent writes there", path, err), "{}", d.readOnlyHint(h))
+			return problem.New(fmt.Errorf("the agent needs to write to %s: %w", path, err), "{}", d.readOnlyHint(h))
 		}
 	}
 	return nil
@@ -103,8 +103,8 @@ func (d StateDir) CheckWritable(h Home) error {
 // alone is no fix, because the agent must keep that state.
 func (d StateDir) readOnlyHint(h Home) problem.Fix {
 	if !d.hasState() {
-		return problem.Do("name a folder that can be written by --state-dir, in a container one on a volume, such as "+
-			"{}: the home may then stay as it is", InstalledStateDir)
+		return problem.Do("specify a writable folder with --state-dir, such as {}. In a container, put it on a "+
+			"volume. The home can then stay read-only", InstalledStateDir)
 	}
 	folders := []string{d.State(), d.Runner()}
 	if d != h.DefaultStateDir() {
@@ -124,7 +124,8 @@ func (d StateDir) readOnlyHint(h Home) problem.Fix {
 	command := fmt.Sprintf("test ! -e %[1]s/state && mkdir -p %[1]s && cp -a %[2]s %[1]s/",
 		target, strings.Join(sources, " "))
 	return problem.Do(
-		"mount it writable. Or copy its state to a writable folder, as in {}, and start the agent with --state-dir {}",
+		"mount it read-write. Alternatively, copy the state to a writable folder with {}, and start the agent with "+
+			"--state-dir {}",
 		problem.Here(command), target)
 }
 
@@ -153,7 +154,7 @@ func (d StateDir) Make() error {
 	}
 	if err != nil {
 		return problem.New(fmt.Errorf("state directory: %w", err),
-			"name a folder that the user who starts the agent can write to by --state-dir")
+			"set --state-dir to a folder that is writable by the user who starts the agent")
 	}
 	return nil
 }
@@ -188,8 +189,9 @@ func (d StateDir) checkRunner() error {
 		}
 	}
 	if err != nil {
-		return problem.New(err, "give it and its files to the user that starts the agent: {}; or remove it: then no "+
-			"event from before the next start is run", problem.Here("chown -R {1} {2}", os.Geteuid(), path))
+		return problem.New(err, "make the user who starts the agent its owner, with {}. You can also remove the "+
+			"folder, but then no events from before the next start will be handled",
+			problem.Here("chown -R {1} {2}", os.Geteuid(), path))
 	}
 	return nil
 }
@@ -243,7 +245,8 @@ func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, 
 	}
 	if left != nil {
 		return problem.New(left,
-			"with `keyring: memory` the home must be writable at the first start: its epochs are removed")
+			"make the home writable for the first start with `keyring: memory`, so that the agent can remove the "+
+				"gossip keys from it")
 	}
 	return nil
 }

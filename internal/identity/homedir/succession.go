@@ -55,7 +55,7 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 	case !h.HasRoot():
 		return h.missingRootError()
 	case !h.HasNextRoot() && h.hasReplacedRoot(trust):
-		return problem.New(fmt.Errorf("the root key in %s was replaced by another%.0w", h, pki.ErrRootReplaced),
+		return problem.New(fmt.Errorf("the root key in %s was replaced by a newer one%.0w", h, pki.ErrRootReplaced),
 			"nothing was changed; use the home or the backup that has the new root key")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
 		return h.newOtherSuccessionError()
@@ -67,9 +67,9 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 
 func (h Home) newOtherSuccessionError() error {
 	return problem.New(
-		fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
+		fmt.Errorf("a root key rotation was already started elsewhere, and the new key is not in %s%.0w",
 			h, ErrOtherSuccession),
-		"continue on the host where the replacement began; if its key is lost, start over with {}",
+		"continue on the host where the rotation started. If the new key is lost, start over with {}",
 		problem.Here("secgossip pki rotate --again"))
 }
 
@@ -92,7 +92,7 @@ func checkRootLimit(trust *pki.Trust) error {
 	if len(keys) < rootplan.MaxRoots || trust.IsRootChanging() {
 		return nil
 	}
-	return problem.New(fmt.Errorf("this cluster has had %d root keys, and cannot have another", len(keys)),
+	return problem.New(fmt.Errorf("this cluster has already had %d root keys, which is the limit", len(keys)),
 		"nothing was signed; {}", NewClusterHint)
 }
 
@@ -100,7 +100,7 @@ func checkRootLimit(trust *pki.Trust) error {
 const NewClusterHint = `create a new cluster: see "Replace a lost root key" in the manual, guides/root.md`
 
 // ErrOtherSuccession is returned if a root key replacement was started on another host.
-var ErrOtherSuccession = errors.New("begun elsewhere")
+var ErrOtherSuccession = errors.New("the rotation was started elsewhere")
 
 // KnownNodes returns the names of the nodes that the agent has stored in dir.
 func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
@@ -131,8 +131,10 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 	if h.IsRootReplacementComplete(s.Trust) && !order.IsRepeat {
 		err := s.openEarlierRoot(order)
 		if errors.Is(err, keyring.ErrWrongKey) {
-			err = problem.New(fmt.Errorf("the root was replaced before; the current root key: %w", err),
-				"to replace that one too, add --again; to resume the last rotation, give the new passphrase of that")
+			err = problem.New(fmt.Errorf(
+				"the root key was already replaced, and the current one cannot be unlocked: %w", err),
+				"to replace the current key too, add --again. To resume the last rotation, use the new passphrase "+
+					"that you chose then")
 		}
 		return s, err
 	}
@@ -155,8 +157,8 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 		if order.HasLaggingMember && s.openEarlierRoot(order) == nil {
 			return s, nil
 		}
-		err = problem.New(fmt.Errorf("no new root key was made: %w", err),
-			"give the passphrase of the current root key, which was the new passphrase of the last rotation")
+		err = problem.New(fmt.Errorf("no new root key was created: %w", err),
+			"use the current root key's passphrase, which you chose during the last rotation")
 	}
 	if err != nil {
 		key.Destroy()
@@ -221,8 +223,9 @@ func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error
 
 // explainNewPassphrase adds a hint to the error for a wrong passphrase of the new root key.
 func (h Home) explainNewPassphrase(err error, trust *pki.Trust) error {
-	return problem.New(fmt.Errorf("the new root: %w", err),
-		"give the passphrase that the new root was given when this began{}", h.suggestRestart(trust))
+	return problem.New(fmt.Errorf("cannot unlock the new root key: %w", err),
+		"use the passphrase that you chose for the new root key when you started this rotation{}",
+		h.suggestRestart(trust))
 }
 
 // SuggestRestart returns the end of a hint, with the steps for a lost passphrase of the new root key. It is empty if
@@ -241,9 +244,11 @@ func (h Home) suggestRestart(trust *pki.Trust) problem.Fix {
 	}
 	key := shell.Quote(h.filePath(fileNextRootKey))
 	if !trust.IsRootChanging() {
-		return problem.Do("; if that is lost, remove {} and begin again: no host has received it", key)
+		return problem.Do(
+			"; if that passphrase is lost, remove {} and start over, since no host has received the new key", key)
 	}
-	return problem.Do("; if that is lost, move {} out of the home, and start over with the old passphrase: {}",
+	return problem.Do(
+		"; if that passphrase is lost, move {} out of the home, and start over with the old passphrase: {}",
 		key, problem.Here("secgossip pki rotate --again"))
 }
 

@@ -34,11 +34,12 @@ const (
 func (u Unlock) Check() error {
 	var problems []error
 	if u.PassphraseFile != "" && u.IdentityFile != "" {
-		problems = append(problems, fmt.Errorf("%s and %s: name one of them", unlockPassphrase, unlockIdentity))
+		problems = append(problems, fmt.Errorf("%s and %s: specify only one of them", unlockPassphrase, unlockIdentity))
 	}
 	refuseStdin := func(name, file string) {
 		if file == "-" {
-			problems = append(problems, fmt.Errorf("%s: an agent reads a file, not its standard input", name))
+			problems = append(problems, fmt.Errorf("%s: must be a file, because the agent does not read standard input",
+				name))
 		}
 	}
 	refuseStdin(unlockPassphrase, u.PassphraseFile)
@@ -135,10 +136,10 @@ func (h Home) openMachineKey() (unlocker, error) {
 
 // Hints for errors that a wrong unlock secret causes.
 var (
-	otherUnlockHint = "if its files are sealed with something else, name that by --" +
+	otherUnlockHint = "if the files are encrypted with a different secret, specify it with --" +
 		unlockPassphrase + " or --" + unlockIdentity
 	resealHint = problem.Do(
-		"name the secret that the node's files were sealed with by --{} or --{}; {} seals them with another passphrase",
+		"specify the secret that encrypts this host's files with --{} or --{}. To switch to another passphrase, run {}",
 		unlockPassphrase, unlockIdentity, problem.Here("secgossip keys reseal --to-passphrase-file FILE"))
 )
 

@@ -141,7 +141,7 @@ func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
 	}
 	reseal(t, h, Unlock{}, all["classic"])
 	wantHint(t, loadBy(h, Unlock{}), ErrMissing, "--unlock-passphrase-file")
-	wantHint(t, loadBy(h, Unlock{PassphraseFile: "nowhere"}), ErrMissing, "name the secret")
+	wantHint(t, loadBy(h, Unlock{PassphraseFile: "nowhere"}), ErrMissing, "specify the secret")
 	if err := os.Chmod(all["passphrase"].PassphraseFile, 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func TestResealFailsWhileAgentRuns(t *testing.T) {
 	}
 	defer lock.Close()
 	_, err = h.Reseal(h.DefaultStateDir(), Unlock{}, unlockMethods(t)["classic"])
-	want := "another agent is running with " + string(h)
+	want := "another agent is already using " + string(h)
 	if runtime.GOOS == "linux" {
 		want += fmt.Sprintf(": process %d", os.Getpid())
 	}
@@ -315,7 +315,7 @@ func TestKeyringOfAnotherClusterIsRefusedThoughItOpens(t *testing.T) {
 	reseal(t, ours, Unlock{}, shared)
 	reseal(t, theirs, Unlock{}, shared)
 	copyFile(t, ours, theirs, fileKeyring)
-	wantHint(t, loadBy(ours, shared), pki.ErrForeign, "copy one whole home here")
+	wantHint(t, loadBy(ours, shared), pki.ErrForeign, "copy one complete home here")
 	// The keyring of another host in the same cluster is valid.
 	other := copyOf(t, homes(t).node)
 	reseal(t, other, Unlock{}, shared)

@@ -72,10 +72,10 @@ func checkRenewal(c *Client, cert *x509.Certificate, token *rpcauth.Token) error
 	}
 	signedAt := pki.TermOf(cert).Signed
 	if token.ID != former.ID {
-		return fmt.Errorf("%w: the answer renews another token", pki.ErrMismatch)
+		return fmt.Errorf("%w: the answer renews a different token", pki.ErrMismatch)
 	}
 	if signedAt.Before(pki.TermOf(c.Certificate.Leaf).Signed.Add(-pki.Tolerance)) {
-		return fmt.Errorf("%w: the answer is older than the present certificate", pki.ErrMismatch)
+		return fmt.Errorf("%w: the answer is older than the current certificate", pki.ErrMismatch)
 	}
 	if !token.NotAfter.Before(cert.NotAfter) {
 		return nil

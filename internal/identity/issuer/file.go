@@ -64,7 +64,7 @@ func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error)
 		return invitationBook{}, fmt.Errorf("%s: %w", f.path, err)
 	}
 	if body.Format != fileFormat || body.Cluster != f.cluster {
-		return invitationBook{}, fmt.Errorf("%s: of another cluster or a later version", f.path)
+		return invitationBook{}, fmt.Errorf("%s belongs to another cluster, or was written by a newer version", f.path)
 	}
 	return invitationBook{body.Invitations, body.UsedInvitations}, nil
 }

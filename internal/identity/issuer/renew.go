@@ -45,7 +45,8 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	}
 	// Reject old requests, which may be replays.
 	if now.Sub(request.IssuedAt).Abs() > pki.Tolerance {
-		return nil, fmt.Errorf("renewal of %q: signed at %s", identity.name, request.IssuedAt.UTC())
+		return nil, fmt.Errorf("the renewal request from %q is dated %s, too far from this host's time",
+			identity.name, request.IssuedAt.UTC())
 	}
 	renewed := &RenewalResult{Name: identity.name, ExpiredAt: identity.expiredAt}
 	answer, err := identity.renew()
@@ -87,7 +88,7 @@ func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*ren
 		return nil, err
 	}
 	if own.Kind != pki.KindNode {
-		return nil, fmt.Errorf("%w: not the credential of a node", pki.ErrMismatch)
+		return nil, fmt.Errorf("%w: expected a host credential", pki.ErrMismatch)
 	}
 	return &renewalApplicant{own.Name, own.SigningKey, ended, func() (*enroll.Answer, error) {
 		return i.renewNode(own, now)
@@ -96,7 +97,7 @@ func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*ren
 
 func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answer, error) {
 	if now.Sub(former.NotAfter) > pki.ReturnTime {
-		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days",
+		return nil, fmt.Errorf("the certificate for %q %w at %s, and can only be renewed for %d days after that",
 			former.Name, pki.ErrExpired,
 			former.NotAfter.Format(time.RFC3339), pki.ReturnTime/(24*time.Hour))
 	}

@@ -36,10 +36,10 @@ func (s State) Encode() ([]byte, error) {
 func ParseState(answer []byte) (State, error) {
 	var s State
 	if err := cose.Unmarshal(answer, &s); err != nil {
-		return State{}, fmt.Errorf("state of a root: %w", err)
+		return State{}, fmt.Errorf("invalid root key status: %w", err)
 	}
 	if len(s.Problem) > maxProblemLength {
-		return State{}, errors.New("state of a root: outside its limits")
+		return State{}, errors.New("invalid root key status: the problem description is too long")
 	}
 	return s, nil
 }
