@@ -28,11 +28,11 @@ func checkEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 	})
 	for _, name := range empty {
 		if cmd.Name() == "agent" && name != "home" {
-			e.Warn(fmt.Sprintf("--%s is empty: the default applies", name))
+			e.Warn(fmt.Sprintf("--%s is empty, so the default is used", name))
 			continue
 		}
 		return problem.New(fmt.Errorf("%w: --%s has an empty value", session.ErrUsage, name),
-			"check the variable that the value comes from, or leave --{} out", name)
+			"if the value comes from a variable, check that it is set. Otherwise, omit --{}", name)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func newManCmd() *cobra.Command {
 		Hidden: true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
-				return problem.New(err, "name a folder that is there and that you may write to")
+				return problem.New(err, "specify an existing folder that you can write to")
 			}
 			return nil
 		},

@@ -22,8 +22,8 @@ type serfFlag struct {
 var serfFlags = []serfFlag{
 	{command: "members", name: "role", hasValue: true, replacement: "--tag=role="},
 	{command: "keys", name: "list", replacement: "list"},
-	{command: "join", name: "replay", hint: "replay is a setting of the agent"},
-	{name: "rpc-auth", hasValue: true, hint: "not needed: client/ in the home identifies the caller"},
+	{command: "join", name: "replay", hint: "ignored; set replay in the agent's settings instead"},
+	{name: "rpc-auth", hasValue: true, hint: "not needed, because the client in your home identifies you"},
 }
 
 // normalizeFlags rewrites a command line for pflag. It adds a second dash to long flags, because scripts for

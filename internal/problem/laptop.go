@@ -32,8 +32,8 @@ func findLaptopCommand(line string) string {
 		return ""
 	case node > 0 && node+1 < len(words) && words[node-1] == "issue" && slices.Contains(words, "keeper"):
 		return "secgossip invite " + words[node+1] + " --role keeper --via HOST"
-	case slices.Equal(c.words, []string{"secgossip", "handlers", "runs"}):
-		return "secgossip handlers runs --node NAME"
+	case len(c.words) == 5 && slices.Equal(c.words[:4], []string{"secgossip", "handlers", "runs", "--node"}):
+		return line // the laptop can run this command itself
 	case file < 0 || file+1 == len(words):
 		return ""
 	}

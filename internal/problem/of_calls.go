@@ -4,23 +4,22 @@ package problem
 var (
 	NameAlive = declare(Declaration{
 		Code: "name-alive", Severity: Critical,
-		Fix: Do("use another name; or, to replace that host, stop its agent first"),
+		Fix: Do("choose another name. To replace that host instead, stop its agent first"),
 	})
 	NameTaken = declare(Declaration{
 		Code: "name-taken", Severity: Critical,
-		Fix: Do("use another name; or evict it with {}, which needs the grant node:evict",
+		Fix: Do("choose another name, or free this one with {}, which requires the node:evict grant",
 			Here("secgossip evict NAME")),
 	})
 	NotKeeper = declare(Declaration{
 		Code: "not-a-keeper", Severity: Critical,
-		Fix: Do("call a keeper with --rpc-addr: {} shows the acting keeper", Here("secgossip status")),
+		Fix: Do("specify a keeper with --rpc-addr. To find the acting keeper, run {}", Here("secgossip status")),
 	})
 	OldAgentForHosts = OldAgent.withWording(Declaration{
-		Fix: Do("that agent is older than this command, and invites hosts one by one: upgrade it, " +
-			"or leave out --hosts"),
+		Fix: Do("that agent is too old to invite several hosts at once. Upgrade it, or omit --hosts"),
 	})
 	OldAgentForPayload = OldAgent.withWording(Declaration{
-		Fix: Do("this payload and the grants of this client are too long for that agent: upgrade all hosts, " +
+		Fix: Do("together, the payload and this client's grants are too long for that agent. Upgrade all hosts, " +
 			"or shorten the payload"),
 	})
 )

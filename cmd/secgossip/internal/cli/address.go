@@ -52,15 +52,15 @@ func (e *Env) AgentAddress(home homedir.Home, namedAddr, inHome string) (addr, f
 	case namedAddr != "":
 		addr = namedAddr
 	case inHome != "" && inHome != DefaultRPC:
-		addr, from = inHome, "client/rpc-addr of the home"
+		addr, from = inHome, "the home's client/rpc-addr"
 	case inSettings() != "":
-		addr, from = inSettings(), "config.yaml of the home"
+		addr, from = inSettings(), "the home's config.yaml"
 	case serfAddr != "":
 		addr, from = serfAddr, SerfAddrVariable
 	}
 	addr = cmp.Or(addr, DefaultRPC)
 	if from != "" && from != SerfAddrVariable && serfAddr != "" && serfAddr != addr {
-		e.Warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent",
+		e.Warn(fmt.Sprintf("%s=%s is ignored because %s contains %s; use --rpc-addr to call another agent",
 			SerfAddrVariable, term.SafeText(serfAddr), from, term.SafeText(addr)))
 	}
 	if err := client.CheckAddr(addr); err != nil && from != "" {

@@ -17,11 +17,11 @@ func (e *Env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	}
 	e.hasWarnedOfEnd = true
 	end, _ := homedir.ClientExpiry(c, now)
-	advice := "It is never renewed, so replace it"
+	advice := "It cannot be renewed. To replace it"
 	if isRenewable {
-		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
+		advice = "Using it renews its folder, but not stored copies such as CI secrets. To replace a copy"
 	}
 	left := term.FormatRemaining(end.Sub(now).Truncate(time.Second))
-	e.Warn("client {} expires in {}, at {}. {}: run {} on the laptop or a keeper",
+	e.Warn("client {} expires in {}, at {}. {}, run {} on the laptop or a keeper",
 		c.Name, left, term.FormatDate(end), advice, problem.SecretCommand)
 }

@@ -26,14 +26,15 @@ func FlagError(cmd *cobra.Command, err error) error {
 	}
 	name, _, _ := strings.Cut(unknown.GetSpecifiedShortnames(), "=")
 	if cmd.Flags().Lookup(name) != nil {
-		return problem.New(wrong, "flags have two dashes: --{}", name)
+		return problem.New(wrong, "write the flag with two dashes: --{}", name)
 	}
 	flag := cmp.Or(name, unknown.GetSpecifiedName())
 	if slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool { return sub.Name() == flag }) {
-		return problem.New(wrong, "{} is a command: see {}", flag, problem.Here(cmd.CommandPath()+" {1} --help", flag))
+		return problem.New(wrong, "{} is a command, not a flag. See {}", flag,
+			problem.Here(cmd.CommandPath()+" {1} --help", flag))
 	}
 	if nearest := scalar.NearestWord(unknown.GetSpecifiedName(), flagNames(cmd)); nearest != "" {
-		return problem.New(wrong, "do you mean --{}? See {}", nearest, problem.Here(cmd.CommandPath()+" --help"))
+		return problem.New(wrong, "did you mean --{}? See {}", nearest, problem.Here(cmd.CommandPath()+" --help"))
 	}
 	return wrong
 }
@@ -48,7 +49,7 @@ func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		case cmd.HasSubCommands(): // the argument is an unknown subcommand
 			return problem.New(fmt.Errorf("%w: %w", session.ErrUsage, err), "{}", unknownCommandHint(cmd, args[0]))
 		}
-		return fmt.Errorf("%w: wrong number of arguments: want `%s`", session.ErrUsage,
+		return fmt.Errorf("%w: wrong number of arguments: expected `%s`", session.ErrUsage,
 			strings.TrimSuffix(cmd.UseLine(), " [flags]"))
 	}
 }
@@ -71,7 +72,8 @@ func NewGroupCmd(use, short, example string, below ...*cobra.Command) *cobra.Com
 		Short:   short,
 		Example: example,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return MissingSubcommandError(cmd, "no command given: want "+strings.Join(visibleCommands(cmd), ", "))
+			names := strings.Join(visibleCommands(cmd), ", ")
+			return MissingSubcommandError(cmd, "no command given: expected one of "+names)
 		},
 	}
 	cmd.AddCommand(below...)
@@ -126,7 +128,7 @@ func flagNames(cmd *cobra.Command) (names []string) {
 // unknownCommandHint returns the hint for an unknown subcommand. It suggests the commands of that name in groups, and
 // a command with a similar name.
 func unknownCommandHint(cmd *cobra.Command, word string) problem.Fix {
-	all := problem.Do("{} lists the commands", problem.Here(cmd.CommandPath()+" --help"))
+	help := problem.Here(cmd.CommandPath() + " --help")
 	var candidates []problem.Fix
 	for _, group := range cmd.Commands() {
 		if below := Subcommand(group, word); below != nil && below.IsAvailableCommand() {
@@ -137,7 +139,7 @@ func unknownCommandHint(cmd *cobra.Command, word string) problem.Fix {
 		candidates = append(candidates, problem.Here(cmd.CommandPath()+" {1}", nearest))
 	}
 	if len(candidates) == 0 {
-		return all
+		return problem.Do("to list all commands, run {}", help)
 	}
-	return problem.Do("do you mean {}? {}", problem.Join(" or ", candidates...), all)
+	return problem.Do("did you mean {}? To list all commands, run {}", problem.Join(" or ", candidates...), help)
 }

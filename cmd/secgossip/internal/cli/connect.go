@@ -38,7 +38,7 @@ func (e *Env) ConnectToAnyAgent() (*session.Session, error) {
 // Unless isForCluster is true, the session calls only the first agent.
 func (e *Env) openSession(namedAddr string, isForCluster bool) (*session.Session, error) {
 	if e.Timeout <= 0 {
-		return nil, fmt.Errorf("%w: --timeout %s: want a positive duration", session.ErrUsage, e.Timeout)
+		return nil, fmt.Errorf("%w: --timeout %s: must be a positive duration", session.ErrUsage, e.Timeout)
 	}
 	if e.IsHandlerWithoutClient() {
 		return nil, ErrHandlerHasNoClient
@@ -74,13 +74,13 @@ func (e *Env) openSession(namedAddr string, isForCluster bool) (*session.Session
 	agent := client.New(operator, agents)
 	agent.Timeout, private.Edit(agent).DialTimeout = e.Timeout, e.DialTimeout
 	agent.Busy = func(reason string, pause time.Duration) {
-		e.Warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", term.SafeText(reason), pause))
+		e.Warn(fmt.Sprintf("the agent is busy (%s); retrying the same event in %v", term.SafeText(reason), pause))
 	}
 	isOwn := IsLocalAddress(addr) && namedAddr == "" && !home.HasClientAlone()
 	s := &session.Session{
 		Client: agent, Operator: operator, Agents: agents,
 		Addr: shown, IsLocalAgent: isOwn,
-		IsClientOnly: home.HasClientAlone(), OwnSocket: e.ownSocket,
+		IsClientOnly: home.HasClientAlone(), OwnSocket: e.ownSocket, NeededGrants: e.neededGrants,
 	}
 	e.reportSkippedAgents(s)
 	return s, nil
@@ -103,26 +103,26 @@ func (e *Env) ConnectWithSocket() (*session.Session, error) {
 		if wrong != nil {
 			return nil, err
 		}
-		e.Warn("the client of this home is not used: " + rpc.ErrorText(err))
+		e.Warn("cannot use this home's client: " + rpc.ErrorText(err))
 	}
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):
 		if home, unnamed := e.Home(); unnamed == nil && home.HasNodeAlone() {
-			err = problem.AgentStopped.Wrap(fmt.Errorf("the agent of this host does not run; %w", err),
-				"start it: {}, or {}. Root can then call it without a client. If it does not start, run {}",
+			err = problem.AgentStopped.Wrap(fmt.Errorf("the agent on this host is not running; %w", err),
+				"start it with {} or {}. Root can then call it without a client. If it does not start, run {}",
 				problem.Here("systemctl start secgossip"), problem.Here("secgossip agent"),
 				problem.Here("secgossip doctor"))
 		}
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
 		return nil, problem.New(fmt.Errorf(
-			"%w: only root can ask the agent of this host without a client, and the group that local-group names",
+			"%w: without a client, only root and the group set in local-group can call the local agent",
 			session.ErrForbidden),
-			"run this as root; or set local-group in the agent's settings to one of your groups, and restart the "+
-				"agent. The group must be able to enter the agent's state directory")
+			"run the command as root. Alternatively, set local-group in the agent's settings to one of your "+
+				"groups, and restart the agent. That group needs access to the agent's state directory")
 	case wrong != nil:
 		return nil, problem.New(fmt.Errorf("%w: %w", session.ErrUnreachable, wrong),
-			"start the agent of this host. If it does not start, run {}", problem.Here("secgossip doctor"))
+			"start the agent on this host. If it does not start, run {}", problem.Here("secgossip doctor"))
 	}
 	return e.ConnectToHost(socket), nil
 }

@@ -32,6 +32,6 @@ func (e *Env) explainEndedClient(err error) error {
 	if readErr != nil || !own.IsKeeper || own.IsEnded {
 		return err
 	}
-	return problem.New(err, "a trust list has ended the client of this keeper. To replace it, run {} on the laptop",
+	return problem.New(err, "this keeper's client was revoked by a trust list. To replace it, run {} on the laptop",
 		problem.OnRoot("secgossip invite {1} --role keeper --via HOST", own.Node))
 }

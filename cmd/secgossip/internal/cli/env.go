@@ -9,6 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // DefaultTimeout is how long commands wait for the agent.
@@ -37,7 +38,8 @@ type Env struct {
 	DialTimeout time.Duration // an explicit --timeout, or zero
 	SerfFlags   []string      // agent flags that only Serf has
 
-	isForCluster bool // the command may use any agent of the client; see isClusterCommand
+	isForCluster bool            // the command may use any agent of the client; see isClusterCommand
+	neededGrants []rpcauth.Grant // see listNeededGrants
 
 	change       string         // description of the change that the command has made; see RecordChange
 	interruption interruptError // zero unless a signal has ended the command
@@ -51,6 +53,7 @@ type Env struct {
 // PrepareFor sets the fields that depend on the selected command. Call it after the flags are parsed.
 func (e *Env) PrepareFor(cmd *cobra.Command) {
 	e.isForCluster = isClusterCommand(cmd)
+	e.neededGrants = listNeededGrants(cmd)
 	if cmd.Flags().Changed("timeout") {
 		e.DialTimeout, _ = time.ParseDuration(cmd.Flag("timeout").Value.String()) // the flag is valid
 	}

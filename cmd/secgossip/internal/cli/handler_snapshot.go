@@ -17,7 +17,7 @@ func (e *Env) IsHandlerWithoutClient() bool {
 
 // ErrHandlerHasNoClient is returned if a handler without a client runs a command that must call the agent.
 var ErrHandlerHasNoClient = problem.New(
-	errors.New("this handler has no client: it can only ask for `members` and `info`"),
+	errors.New("this handler has no client, so it can only run `members` and `info`"),
 	"set `client` in the handler's settings")
 
 // CallAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the

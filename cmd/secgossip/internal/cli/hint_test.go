@@ -52,9 +52,10 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 }
 
 func TestLaptopReadsTheRunsOfAHostItself(t *testing.T) {
-	fix := problem.Do("on web-2: {} shows its output", problem.OnOther("secgossip handlers runs")).ForLaptop()
+	listRuns := problem.OnOther("secgossip handlers runs --node web-2")
+	fix := problem.Do("on web-2: {} shows its output", listRuns).ForLaptop()
 	got := (&Env{homeDir: "prod"}).LocalizeHint(fix)
-	if want := "on web-2: `secgossip --home prod handlers runs --node NAME` shows its output"; got != want {
+	if want := "on web-2: `secgossip --home prod handlers runs --node web-2` shows its output"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -73,7 +73,7 @@ func checkHomeIsNoSecret(path string) error {
 	if _, err := os.Stat(path); err == nil || path == "" || !sanitize.HasSecret(path) {
 		return nil
 	}
-	return problem.New(fmt.Errorf("%w: the home must be a folder, but it is a secret", session.ErrUsage),
+	return problem.New(fmt.Errorf("%w: the home must be a folder, but the value looks like a secret", session.ErrUsage),
 		"pass the secret on standard input to {}", problem.Here("secgossip --home DIR enroll"))
 }
 
@@ -105,8 +105,8 @@ func (e *Env) NodeObstacle() error { return e.obstacle }
 // or forgotten sudo. Root and other users have different default homes.
 func (e *Env) ExplainMissingClient(home homedir.Home, err error) error {
 	if info, statErr := os.Stat(string(home)); statErr == nil && !info.IsDir() {
-		return problem.New(fmt.Errorf("%q is a file, but a home is a folder", home),
-			"create the folder from that file, and use --home client. For a packed CI secret, run {}. "+
+		return problem.New(fmt.Errorf("%q is a file, but the home must be a folder", home),
+			"unpack the file into a folder, then use --home client. For a packed CI secret, run {}. "+
 				"For an invitation or the output of pki issue, run {}",
 			problem.Here("mkdir -m 700 client && base64 -d < {1} | tar -C client -xzo", home),
 			problem.OnOther("secgossip --home client enroll < {1}", home))
@@ -119,10 +119,10 @@ func (e *Env) ExplainMissingClient(home homedir.Home, err error) error {
 	case userHome != "":
 		return problem.New(err, DescribeClientOfUser(name, userHome))
 	case name != "":
-		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
+		next := fmt.Sprintf("with sudo, root's home is used. If %s has a client, run the command without sudo", name)
 		return problem.New(err, "{}\n{}", next, session.HintOf(err))
 	case home.IsEmpty() && e.HasInstalledHomeOnly(home):
-		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
+		next := fmt.Sprintf("to use the client in %s, run the command with sudo",
 			homedir.InstalledHome)
 		return problem.New(err, "{}\n{}", next, session.HintOf(err))
 	}
@@ -146,7 +146,7 @@ func (e *Env) FindSudoUser() (name string, withClient homedir.Home) {
 
 // DescribeClientOfUser returns the advice for a user whose client is not found because of sudo.
 func DescribeClientOfUser(name string, home homedir.Home) string {
-	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(home)))
+	return fmt.Sprintf("%s's client is in %s, so run the command without sudo", name, shell.Quote(string(home)))
 }
 
 // HasInstalledHomeOnly reports whether the user chose no home, and homedir.InstalledHome exists. The argument is the

@@ -45,7 +45,7 @@ func Interruptibly(ctx context.Context, wait func(context.Context) error) error 
 	watching.Wait()
 	if cause, isInterrupted := errors.AsType[interruptError](context.Cause(ctx)); isInterrupted {
 		return problem.New(cause, "{}",
-			problem.Join("\n", problem.Do("runs that have begun go on"), session.HintOf(err)))
+			problem.Join("\n", problem.Do("handlers that have already started will keep running"), session.HintOf(err)))
 	}
 	return err
 }

@@ -22,7 +22,8 @@ func (e *Env) ReportOutcome(cmd *cobra.Command, err, writeErr error) int {
 	if writeErr != nil {
 		err = fmt.Errorf("the result could not be written: %w", writeErr)
 		if e.change != "" {
-			err = problem.New(fmt.Errorf("%s, but %w", e.change, err), "it is done: do not run the command again")
+			err = problem.New(fmt.Errorf("%s, but %w", e.change, err),
+				"the change took effect, so do not run the command again")
 		}
 	}
 	if err == nil {

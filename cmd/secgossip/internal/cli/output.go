@@ -79,7 +79,8 @@ func (e *Env) OutputWidth() int {
 func WriteNewFile(path, text string, mode fs.FileMode) error {
 	err := disk.WriteNew(path, []byte(text), mode)
 	if errors.Is(err, fs.ErrExist) {
-		return problem.New(fmt.Errorf("%w: %s exists", session.ErrUsage, path), "remove it first, or name another")
+		return problem.New(fmt.Errorf("%w: %s already exists", session.ErrUsage, path),
+			"remove it first, or choose another path")
 	}
 	return err
 }

@@ -94,7 +94,7 @@ var (
 	}
 	hostChangeTexts = map[string]string{
 		"member-update":     "changed its tags or its address",
-		"member-quarantine": "was put in quarantine",
+		"member-quarantine": "was quarantined",
 	}
 )
 

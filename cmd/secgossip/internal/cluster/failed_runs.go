@@ -150,7 +150,7 @@ func viewOfFailedRun(node string, run Run, actionOutput []byte) failingRun {
 		Begin: run.Begin, Result: term.SafeText(run.ResultText()), Notes: []string{},
 	}
 	if run.HasStarted && run.ExitCode == 0 && run.Error == "" {
-		view.Result += ", but something was refused"
+		view.Result += ", but an operation was denied"
 	}
 	var parts []string
 	for _, output := range []string{string(run.Stdout), string(run.Stderr), string(actionOutput)} {

@@ -76,13 +76,22 @@ func nameAuthor(node string, lists ...[]doctor.Finding) {
 	}
 }
 
-// nameHostInFixes adapts the problems from the agent of node for a client on another host, such as a laptop. If a fix
-// works only on the agent's host, the fix names that host, and its commands do not get the client's flags.
-func nameHostInFixes(problems []*secgossipv1.Problem, node string) {
+// nameHostInProblems adapts the problems from the agent of node for a client on another host, such as a laptop. Each
+// description names its host, and `handlers runs` selects the first affected host. If a fix works only on the agent's
+// host, the fix names that host, and its commands do not get the client's flags.
+func nameHostInProblems(problems []*secgossipv1.Problem, node string) {
 	for _, p := range problems {
-		if len(p.GetNodes()) == 0 && isFixedOnHost(p) {
-			p.Next, p.Commands = "on "+node+": "+p.GetNext(), nil
+		host := node
+		if len(p.GetNodes()) > 0 {
+			host = p.GetNodes()[0]
+		} else {
+			p.What = node + ": " + p.GetWhat()
+			if isFixedOnHost(p) {
+				p.Next, p.Commands = "on "+node+": "+p.GetNext(), nil
+			}
 		}
+		p.Next = strings.ReplaceAll(p.GetNext(), problem.Here("secgossip handlers runs").String(),
+			problem.Here("secgossip handlers runs --node {1}", host).String())
 	}
 }
 

@@ -40,7 +40,7 @@ func TestFixesForTheHostOfTheAgentNameItOnALaptop(t *testing.T) {
 		p := &secgossipv1.Problem{Code: test.code, Nodes: test.nodes}
 		p.Next = problem.ParseReleasedFix(test.next).String()
 		p.Commands = problem.HostsOf(problem.Problem{Next: test.next})
-		nameHostInFixes([]*secgossipv1.Problem{p}, "web-1")
+		nameHostInProblems([]*secgossipv1.Problem{p}, "web-1")
 		var view Health
 		view.AddProblem(p)
 		if got := view.Warnings[0].Fix.Format(laptopFlags); got != test.want {
@@ -109,5 +109,24 @@ func TestMemberCannotAddALineToTheErrorOfStatus(t *testing.T) {
 	err := view.AsError()
 	if got := err.Error() + problem.FixOf(err).String(); strings.Contains(got, "\n") {
 		t.Errorf("got %q, want no line break", got)
+	}
+}
+
+func TestWarningsAndTheirCommandsNameTheHostOnALaptop(t *testing.T) {
+	const next = "`secgossip handlers runs`"
+	for _, test := range []struct {
+		nodes                []string
+		what, wantWhat, host string
+	}{
+		{nil, "this host failed", "web-1: this host failed", "web-1"},
+		{[]string{"b", "c"}, "b, c: failed", "b, c: failed", "b"},
+		{[]string{"b;c"}, "b;c: failed", "b;c: failed", "'b;c'"},
+	} {
+		p := &secgossipv1.Problem{Nodes: test.nodes, What: test.what, Next: next}
+		nameHostInProblems([]*secgossipv1.Problem{p}, "web-1")
+		wantNext := "`secgossip handlers runs --node " + test.host + "`"
+		if p.GetWhat() != test.wantWhat || p.GetNext() != wantNext {
+			t.Errorf("got %q and %q, want %q and %q", p.GetWhat(), p.GetNext(), test.wantWhat, wantNext)
+		}
 	}
 }

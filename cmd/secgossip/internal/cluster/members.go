@@ -118,7 +118,7 @@ func CheckMemberVersions(ctx context.Context, s *session.Session, minor int) err
 // would not forward the built-in query.
 func checkVersions(minor int, members []Member) error {
 	if older := MembersOlderThan(minor, members); len(older) > 0 {
-		return problem.OldAgent.Wrap(errors.New("some hosts have an older version, which does not support this query"),
+		return problem.OldAgent.Wrap(errors.New("some hosts run an older version that does not support this query"),
 			"upgrade secgossip on {}", strings.Join(older, ", "))
 	}
 	return nil

@@ -18,9 +18,9 @@ func NamesOf(members []*secgossipv1.Member) []string {
 
 // UnknownMemberText returns a message that no member has this name, with a suggestion if a similar name exists.
 func UnknownMemberText(name string, members []*secgossipv1.Member) string {
-	text := fmt.Sprintf("no member is called %.64q", name)
+	text := fmt.Sprintf("there is no host named %.64q", name)
 	if nearest := scalar.NearestWord(name, NamesOf(members)); nearest != "" {
-		text += fmt.Sprintf("; do you mean %s?", term.SafeText(nearest))
+		text += fmt.Sprintf("; did you mean %s?", term.SafeText(nearest))
 	}
 	return text
 }

@@ -82,7 +82,7 @@ func (o *Outcome) update(hosts []HostOutcome, silent []string) {
 func ParseEventID(text string) (id outcome.ID, err error) {
 	raw, err := hex.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("%w: event id %.40q: want 32 hexadecimal digits, as event and stream show them",
+		return id, fmt.Errorf("%w: event id %.40q: expected 32 hexadecimal digits, as printed by `event` and `stream`",
 			session.ErrUsage, text)
 	}
 	return outcome.ID(raw), nil

@@ -21,8 +21,8 @@ func TestOutcomesDetermineTheExitCode(t *testing.T) {
 		{"one runs", HostOutcome{Runs: 1, WaitingCount: 1}, nil, session.ExitSilent, "not reached: a"},
 		{"a host is silent", HostOutcome{Runs: 1}, []string{"b"}, session.ExitSilent, "not reached: b"},
 		{"one failed", HostOutcome{Runs: 2, Failures: 1, WaitingCount: 1}, []string{"b"}, session.ExitFailed, "handlers failed on a"},
-		{"a queue was full", HostOutcome{Runs: 1, DroppedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: too many events waited"},
-		{"one was removed", HostOutcome{RemovedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: a reload has removed them"},
+		{"a queue was full", HostOutcome{Runs: 1, DroppedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: their queue was full"},
+		{"one was removed", HostOutcome{RemovedCount: 1}, nil, session.ExitFailed, "handlers did not run on a: a reload removed them"},
 	} {
 		test.host.Node = "a"
 		var view Outcome

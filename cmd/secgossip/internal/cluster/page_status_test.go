@@ -22,11 +22,11 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 		says     string // expected end of the output
 	}{
 		"nothing":      {nil, session.ExitDone, "\nAll is well.\n"},
-		"another host": {[]*secgossipv1.Problem{full}, session.ExitFailed, "\nWARNING: b: files cannot be written.\n  next: b suggests: free disk space\n"},
-		"silence":      {[]*secgossipv1.Problem{silent}, session.ExitSilent, "\nWARNING: no answer from d.\n  next: look there\n"},
-		"both":         {[]*secgossipv1.Problem{silent, full}, session.ExitFailed, "\n  next: b suggests: free disk space\n"},
-		"advice":       {[]*secgossipv1.Problem{advice}, session.ExitDone, "\nTO DO: the root is on this host.\n  next: export it\n"},
-		"an old agent": {cluster.ProblemsOfOldAgent(cluster.HealthyAnswers(now)), session.ExitDone, "\n  next: upgrade secgossip there, and restart the agent\n"},
+		"another host": {[]*secgossipv1.Problem{full}, session.ExitFailed, "\nWARNING: b: files cannot be written.\n  hint: b suggests: free disk space\n"},
+		"silence":      {[]*secgossipv1.Problem{silent}, session.ExitSilent, "\nWARNING: no answer from d.\n  hint: look there\n"},
+		"both":         {[]*secgossipv1.Problem{silent, full}, session.ExitFailed, "\n  hint: b suggests: free disk space\n"},
+		"advice":       {[]*secgossipv1.Problem{advice}, session.ExitDone, "\nTO DO: the root is on this host.\n  hint: export it\n"},
+		"an old agent": {cluster.ProblemsOfOldAgent(cluster.HealthyAnswers(now)), session.ExitDone, "\n  hint: upgrade secgossip on that host and restart the agent\n"},
 	} {
 		answers := cluster.HealthyAnswers(now)
 		answers.Problems = test.problems
@@ -54,7 +54,7 @@ func TestStatusIsNotAllWellWhileMembersAreSuspect(t *testing.T) {
 	view := cluster.HealthOf(answers, time.Now())
 	var said strings.Builder
 	console.PrintHealth(&said, view)
-	if err := view.AsError(); err != nil || strings.Contains(said.String(), "All is well") || !strings.Contains(said.String(), "No answer yet from 1 of the members") {
+	if err := view.AsError(); err != nil || strings.Contains(said.String(), "All is well") || !strings.Contains(said.String(), "No answer yet from 1 of the hosts") {
 		t.Errorf("got %q (%v)", said.String(), err)
 	}
 }
@@ -69,9 +69,9 @@ func TestStatusListsFeaturesThatWaitForUpgrades(t *testing.T) {
 	}{
 		{nil, "\nAll is well.\n"},
 		{new(secgossipv1.InfoSection), "\nAll is well.\n"},
-		{&secgossipv1.InfoSection{Values: map[string]string{what: next}}, "\nAll is well.\n\nNote: " + what + ".\n  next: " + next + "\n"},
+		{&secgossipv1.InfoSection{Values: map[string]string{what: next}}, "\nAll is well.\n\nNote: " + what + ".\n  hint: " + next + "\n"},
 		{&secgossipv1.InfoSection{Values: map[string]string{what: next, what + "y": next, "z": "wait"}},
-			"\nAll is well.\n\nNote: " + what + ".\nNote: " + what + "y.\n  next: " + next + "\n\nNote: z.\n  next: wait\n"},
+			"\nAll is well.\n\nNote: " + what + ".\nNote: " + what + "y.\n  hint: " + next + "\n\nNote: z.\n  hint: wait\n"},
 	} {
 		answers.Info.Sections["held_back"] = test.section
 		view := cluster.HealthOf(answers, time.Now())

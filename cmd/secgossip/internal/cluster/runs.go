@@ -21,7 +21,7 @@ func RunsOfHost(
 	asked, err := question.Ask(ctx, s.SendQuestion, question.Runs{Nodes: []string{host}, Filter: req})
 	runs, answered := asked.ByHost[host]
 	if err == nil && !answered {
-		err = session.SilentNodesError([]string{host}, "{} shows whether it is alive",
+		err = session.SilentNodesError([]string{host}, "to check whether the host is alive, run {}",
 			problem.Here("secgossip members"))
 	}
 	return runs, err

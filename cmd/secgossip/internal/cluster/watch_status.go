@@ -32,7 +32,7 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
 		if w.session.IsGranted(rpcauth.Monitor) && !w.session.IsGranted(rpcauth.FireEvent, rpcauth.AskQuery) {
-			view.ResultsNote = "full results need a client with a grant event:NAME"
+			view.ResultsNote = "to see full results, use a client with an event:NAME grant"
 		}
 	})
 	return err
@@ -63,5 +63,5 @@ func findMissingGrant(s *session.Session, verbs ...rpcauth.Verb) string {
 }
 
 func describeMissingGrant(verb rpcauth.Verb) string {
-	return "this needs a client with the grant " + string(verb)
+	return "this requires a client with the " + string(verb) + " grant"
 }

@@ -56,7 +56,7 @@ func (w *Watcher) pollValues(ctx context.Context) {
 func (w *Watcher) askValues(ctx context.Context) bool {
 	s, before := w.session, w.Snapshot()
 	if s.Operator != nil && !s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor) {
-		w.updateView(func(view *Snapshot) { view.ValuesNote = "values need a client with the grant monitor" })
+		w.updateView(func(view *Snapshot) { view.ValuesNote = "to see values, use a client with the monitor grant" })
 		return false // the agent would refuse and audit every attempt
 	}
 	if before.MembersNote != "" {
@@ -65,7 +65,7 @@ func (w *Watcher) askValues(ctx context.Context) bool {
 	}
 	listed, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
 	if s.IsUnknownProcedure(err) {
-		w.updateView(func(view *Snapshot) { view.ValuesNote = "this agent is too old for values" })
+		w.updateView(func(view *Snapshot) { view.ValuesNote = "this agent is too old to support values" })
 		return false
 	}
 	if err != nil || len(before.Members) == 0 {
@@ -98,7 +98,7 @@ func (w *Watcher) askValues(ctx context.Context) bool {
 	w.updateView(func(view *Snapshot) {
 		view.Values, view.HasValues = values, true
 		if s.Operator == nil {
-			view.ValuesNote = "the progress of other hosts needs a client"
+			view.ValuesNote = "you need a client to see progress on other hosts"
 		}
 	})
 	return true

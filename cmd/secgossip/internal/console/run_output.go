@@ -126,7 +126,7 @@ func (p *RunPrinter) PrintRuns(ctx context.Context, runs []HostRun) {
 	}
 	p.printHosts(ctx, slices.Concat(done, failed), true)
 	if omitted > 0 {
-		p.Print(fmt.Sprintf("secgossip: the output on %d more hosts is not shown; --output shows all", omitted))
+		p.Print(fmt.Sprintf("secgossip: omitted the output from %d more hosts; use --output to see all of it", omitted))
 	}
 }
 
@@ -145,7 +145,7 @@ func (p *RunPrinter) printHosts(ctx context.Context, hosts []HostRun, isLast boo
 		p.mu.Unlock()
 	}
 	if len(hidden) > 0 {
-		p.Print(fmt.Sprintf("secgossip: this client may not read the output and the notes on %s. "+
+		p.Print(fmt.Sprintf("secgossip: this client is not allowed to read the output and notes from %s. "+
 			"To allow it, set show-output: yes for the handler there", strings.Join(hidden, ", ")))
 	}
 }
@@ -160,7 +160,7 @@ func (p *RunPrinter) PrintBlocked(ctx context.Context, states map[string]verdict
 	asked, _ := question.Ask(ctx, p.session.SendQuestion, question.Value{Name: p.name, Nodes: nodes})
 	for _, node := range nodes {
 		if reason := asked.ByHost[node].GetRollout().GetBlockedReason(); reason != "" {
-			p.printNote(node, "the event waits for a handler: "+reason)
+			p.printNote(node, "the event is waiting for a handler: "+reason)
 		}
 	}
 }

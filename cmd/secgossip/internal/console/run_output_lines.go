@@ -26,8 +26,8 @@ func (p *RunPrinter) printHost(host HostRun, runs []*secgossipv1.RunOutput, isLa
 		switch {
 		case !isAwaited(run):
 			if isLast && host.MayBeActive() && run.GetActive() && !slices.ContainsFunc(runs, isAwaited) {
-				p.printNote(node, fmt.Sprintf("the handler is busy with the run for %s, which began at %s. "+
-					"With cancel: yes, a later value or event ends such a run",
+				p.printNote(node, fmt.Sprintf("the handler is still busy with %s, which started at %s. To let a "+
+					"newer value or event interrupt a run, set cancel: yes",
 					term.ShortenText(string(run.GetText())), run.GetBegin().AsTime().Format(time.RFC3339)))
 			}
 		case run.GetHidden():

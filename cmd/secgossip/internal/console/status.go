@@ -46,11 +46,11 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 		fmt.Fprintf(w, "\n%s\n", calm)
 	}
 	for _, warning := range v.Warnings {
-		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", term.SafeText(warning.Description),
+		fmt.Fprintf(w, "\nWARNING: %s.\n  hint: %s\n", term.SafeText(warning.Description),
 			term.SafeText(warning.FormatStep()))
 	}
 	for _, advice := range v.Advice {
-		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", term.SafeText(advice.Description),
+		fmt.Fprintf(w, "\nTO DO: %s.\n  hint: %s\n", term.SafeText(advice.Description),
 			term.SafeText(advice.FormatStep()))
 	}
 	if len(v.VanishedNodes) > 0 {
@@ -62,7 +62,7 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 		byNext[feature.FormatStep()] += fmt.Sprintf("Note: %s.\n", term.SafeText(feature.Description))
 	}
 	for _, next := range slices.Sorted(maps.Keys(byNext)) {
-		fmt.Fprintf(w, "\n%s  next: %s\n", byNext[next], term.SafeText(next))
+		fmt.Fprintf(w, "\n%s  hint: %s\n", byNext[next], term.SafeText(next))
 	}
 }
 
@@ -71,5 +71,5 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 func VanishedText(names []string) string {
 	const most = 8
 	list := ListSomeHosts(lists.Convert(names, term.SafeText), most)
-	return "these temporary hosts have vanished, and are no longer expected: " + list
+	return "these temporary hosts have vanished and are not expected back: " + list
 }

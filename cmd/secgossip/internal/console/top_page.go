@@ -108,10 +108,10 @@ func (p TopPage) headLines() []string {
 	}
 	lines = append(lines, p.failedRunLines()...)
 	if more := len(problems) - maxProblems; more > 0 {
-		return append(lines, fmt.Sprintf("%d more, and the next steps: secgossip status", more))
+		return append(lines, fmt.Sprintf("... and %d more. For the full list and hints, run secgossip status", more))
 	}
 	if len(problems) > 0 {
-		return append(lines, "Next steps: secgossip status")
+		return append(lines, "For hints, run secgossip status")
 	}
 	return lines
 }

@@ -32,7 +32,7 @@ func ReadPageRuns(ctx context.Context, s *session.Session, view cluster.Snapshot
 		answer, err = s.ListRuns(ctx, req)
 		listed = answer.GetRuns()
 	case s.Operator == nil:
-		err = errors.New("the runs of other hosts need a client with the grant monitor")
+		err = errors.New("to see runs on other hosts, use a client with the monitor grant")
 	case canList:
 		listed, err = cluster.RunsOfHost(ctx, s, host, req)
 	}
@@ -55,7 +55,7 @@ func ReadPageRuns(ctx context.Context, s *session.Session, view cluster.Snapshot
 		}
 	}
 	if len(runs) == 0 && !canList {
-		return nil, errors.New("earlier runs need a client with the grant monitor")
+		return nil, errors.New("to see earlier runs, use a client with the monitor grant")
 	}
 	slices.SortStableFunc(runs, func(a, b ui.Run) int { return b.Begin.Compare(a.Begin) })
 	return runs, nil

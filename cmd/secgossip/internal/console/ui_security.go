@@ -43,26 +43,26 @@ type securityReader struct {
 func ReadSecurity(ctx context.Context, s *session.Session, node string) (tables []ui.Table) {
 	ctx, cancel := context.WithTimeout(ctx, 3*s.Timeout)
 	defer cancel()
-	node = cmp.Or(node, "the called host")
+	node = cmp.Or(node, "the connected host")
 	r := &securityReader{Session: s, ctx: ctx}
 	add := func(title string, read func(*ui.Table) error, grants ...rpcauth.Verb) {
 		table := ui.Table{Title: title}
 		// The agent would record a call without the grant as a refusal.
 		if !s.IsGranted(grants...) && (grants[0] != rpcauth.MembersRead || !s.HasSocket()) {
-			table.Note = fmt.Sprintf("this needs a client with the grant `%s`", grants[0])
+			table.Note = fmt.Sprintf("this requires a client with the `%s` grant", grants[0])
 		} else if err := read(&table); connect.CodeOf(err) == connect.CodeUnimplemented {
-			table.Note = "the agent has an older version, which does not report this"
+			table.Note = "the agent is too old to report this"
 		} else if err != nil {
 			table.Note = rpc.ErrorText(err)
 		}
 		tables = append(tables, table)
 	}
-	add("Key rotations of the last 7 days", r.readRotations, rpcauth.Admin)
+	add("Key rotations in the last 7 days", r.readRotations, rpcauth.Admin)
 	add("Clients", r.readClients, rpcauth.Admin)
-	add("Certificates that end soon", r.readEndingCertificates, rpcauth.MembersRead)
-	add("Open invitations at "+node, r.readInvitations, rpcauth.EnrollMint, rpcauth.TokenMint)
+	add("Certificates that expire soon", r.readEndingCertificates, rpcauth.MembersRead)
+	add("Open invitations on "+node, r.readInvitations, rpcauth.EnrollMint, rpcauth.TokenMint)
 	add("Evictions", r.readEvictions, rpcauth.MembersRead, rpcauth.NodeEvict)
-	add("Refused calls at "+node+" in the last 7 days", r.readRefusals, rpcauth.Admin)
+	add("Refused calls on "+node+" in the last 7 days", r.readRefusals, rpcauth.Admin)
 	add("Sandbox layers on "+node, r.readLayers, rpcauth.MembersRead)
 	return tables
 }
@@ -79,7 +79,7 @@ func (r *securityReader) readAudit(
 		t.AddRow(append([]string{formatTime(record.GetTime())}, cellsOf(record)...)...)
 	}
 	if answer.GetCut() || answer.GetDamage() != "" {
-		t.Note = "the list is incomplete: `secgossip audit show` on that host has the rest"
+		t.Note = "the list is incomplete. To see the rest, run `secgossip audit show` on that host"
 	}
 	return err
 }
@@ -112,7 +112,7 @@ func (r *securityReader) readClients(t *ui.Table) error {
 		}
 	}
 	if evicted := answer.GetEvictedKeepers(); len(evicted) > 0 {
-		t.Note = "the list may lack the last clients of these evicted keepers: " + strings.Join(evicted, ", ")
+		t.Note = "the list may be missing the latest clients from these evicted keepers: " + strings.Join(evicted, ", ")
 	}
 	if silent := answer.GetSilent(); len(silent) > 0 {
 		t.Note = "the list may be incomplete, because these keepers did not answer: " + strings.Join(silent, ", ")
@@ -160,7 +160,7 @@ func (r *securityReader) readEvictions(t *ui.Table) error {
 	answer, err := r.ListRevocations(r.ctx, new(secgossipv1.ListRevocationsRequest))
 	t.Rows = listEvictionRows(answer.GetRevocations())
 	if answer.GetTrustList() != nil {
-		t.Note = "a trust list is in force too: `secgossip evict --list` shows it"
+		t.Note = "a trust list is also in force. To see it, run `secgossip evict --list`"
 	}
 	return err
 }
@@ -186,7 +186,7 @@ func (r *securityReader) readLayers(t *ui.Table) error {
 	}
 	add("network process", layers)
 	if !r.HasSocket() && !r.IsGranted(rpcauth.Monitor) {
-		t.Note = "handlers need a client with the grant `monitor`"
+		t.Note = "to see handlers, use a client with the `monitor` grant"
 		return nil
 	}
 	handlers, err := r.ListHandlers(r.ctx, new(secgossipv1.ListHandlersRequest))

@@ -61,7 +61,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 		if c.Kind == activity.KindEvent && c.State == activity.Done {
 			runs += len(c.Runs)
 			if runs > maxPageRuns {
-				view.ChangesNote = "older events that have succeeded everywhere are not shown"
+				view.ChangesNote = "older events that succeeded everywhere are not shown"
 				continue
 			}
 		}

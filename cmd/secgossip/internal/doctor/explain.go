@@ -86,7 +86,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 }
 
 func setClockHint(*host) problem.Fix {
-	return problem.Do("{} synchronizes the clock. The agent waits until the clock is correct",
+	return problem.Do("synchronize the clock with {}. The agent waits until the clock is correct",
 		problem.Here("timedatectl set-ntp true"))
 }
 
@@ -126,7 +126,7 @@ func (h *host) missingHomeHint() problem.Fix {
 	inner := string(h.homeDir.NestedHome())
 	switch _, err := os.Stat(string(h.homeDir)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
-		return problem.Do("a home was copied into this folder instead of replacing it: {}",
+		return problem.Do("a home was copied into this folder instead of replacing it. To move it into place, run {}",
 			problem.Here("mv {1} {2}.new && rmdir {2} && mv {2}.new {2}")).With(inner, h.homeDir)
 	case err != nil || h.homeDir.IsEmpty():
 		return nil // the error's own hint covers a missing home
@@ -142,7 +142,7 @@ func (h *host) newHomeHint() problem.Fix {
 			problem.OnRoot(issueHomeCommand),
 			problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}"))).With(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
-	return problem.Do("copy one whole home here. Or, {}", next)
+	return problem.Do("copy a complete home to this host. Alternatively, {}", next)
 }
 
 // mixedHomeHint is like newHomeHint, but does not use the node name from the home, because the home mixes
@@ -158,8 +158,8 @@ func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 const issueHomeCommand = "secgossip pki issue node {1} --role keeper --out {1}"
 
 func (h *host) bindAddressHint() problem.Fix {
-	return problem.Do("{} lists the addresses of this host: correct the setting in {1}. "+
-		"If the address appears later, the agent waits for it", problem.Here("ip address")).With(h.faultyFile)
+	return problem.Do("list this host's addresses with {}, and correct the setting in {1}. "+
+		"If the address is not up yet, the agent will wait for it", problem.Here("ip address")).With(h.faultyFile)
 }
 
 func (h *host) editSettingsHint() problem.Fix {

@@ -146,10 +146,10 @@ func openPortHint(endpoint string, protocols ...string) problem.Fix {
 		for _, protocol := range protocols {
 			commands = append(commands, problem.Here(f.open, port, protocol))
 		}
-		return problem.Do("open the port, here and in the firewalls in front of this host: {}",
+		return problem.Do("open the port on this host with {}, and in any firewalls in front of it",
 			problem.Join(" and ", commands...))
 	}
 	return problem.Do(
-		"open port {}, {}, in the firewall of this host and the firewalls in front of it: {} shows its rules", port,
+		"open port {} ({}) on this host and in any firewalls in front of it. To see the local rules, run {}", port,
 		strings.ToUpper(strings.Join(protocols, " and ")), problem.Here("nft list ruleset"))
 }

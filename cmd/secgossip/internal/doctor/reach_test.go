@@ -19,15 +19,15 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		"nothing":              {[]EndpointResult{all}, at, "", ""},
 		"one of two":           {[]EndpointResult{{at, false, false, "silent"}, all}, at, "", ""},
 		"no way from there":    {[]EndpointResult{{at, false, false, ""}}, "", "", ""},
-		"a firewall":           {[]EndpointResult{{at, false, false, "silent"}}, at, "no member reaches this host", "7946"},
-		"UDP dropped":          {[]EndpointResult{{at, false, false, "yes"}}, "", "no UDP packet of other members", "7946"},
-		"TCP refused":          {[]EndpointResult{{at, true, true, "refused"}}, at, "no member can open a TCP connection", "7946"},
-		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "packets of 1,244 bytes do not", "ip link set mtu 1280"},
-		"port mapping":         {[]EndpointResult{{at, false, false, "refused"}}, "198.51.100.7:40000", "no member reaches", "others see it at 198.51.100.7"},
+		"a firewall":           {[]EndpointResult{{at, false, false, "silent"}}, at, "no other host reaches this host", "7946"},
+		"UDP dropped":          {[]EndpointResult{{at, false, false, "yes"}}, "", "no UDP traffic from other hosts", "7946"},
+		"TCP refused":          {[]EndpointResult{{at, true, true, "refused"}}, at, "other hosts cannot open a TCP connection", "7946"},
+		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "1,244-byte packets do not", "ip link set mtu 1280"},
+		"port mapping":         {[]EndpointResult{{at, false, false, "refused"}}, "198.51.100.7:40000", "no other host reaches", "others see it at 198.51.100.7"},
 		"another host's":       {[]EndpointResult{{at, false, false, "stranger"}}, "203.0.113.9:7946", "another host answers at " + at, "others see it at 203.0.113.9"},
 		"an address of itself": {nil, at, "", ""},
 		"behind a router":      {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "198.51.100.7:40000", "", ""},
-		"in one network":       {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "192.168.7.2:7946", "no member reaches", "7946"},
+		"in one network":       {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "192.168.7.2:7946", "no other host reaches", "7946"},
 	} {
 		var heard []ProbeReport
 		for _, e := range test.heard {

@@ -15,7 +15,7 @@ import (
 // DescribeNewCallError is like DescribeAgentError, for a call that earlier releases lack.
 func DescribeNewCallError(err error) string {
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return "the agent has an older version"
+		return "the agent is running an older version"
 	}
 	return DescribeAgentError(err)
 }
@@ -27,7 +27,7 @@ func ExplainUncertainDelivery(event client.Event, err error) error {
 		return err
 	}
 	return problem.New(fmt.Errorf("%w; event %s may have been sent", err, event.ID),
-		"before you fire it again, see whether it has run: {}",
+		"before you fire it again, check whether it already ran with {}",
 		problem.Here("secgossip handlers runs --event {1}", event.ID))
 }
 
@@ -40,7 +40,7 @@ func FirstAgentOf(list string) string {
 // DescribeAgentError returns the reason for a failed call, without the agent's address.
 func DescribeAgentError(err error) string {
 	if rpc.IsRefusedHandshake(err) {
-		return "it refuses this client, which may have been evicted"
+		return "it refused this client, which may have been evicted"
 	}
 	return term.SafeText(rpc.ErrorText(RootCause(err)))
 }

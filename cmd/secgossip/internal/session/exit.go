@@ -41,12 +41,12 @@ var (
 	// the client's certificate.
 	ErrForbidden = errors.New("not permitted")
 	// ErrNotReached is returned if some nodes were not reached.
-	ErrNotReached = errors.New("some nodes were not reached")
+	ErrNotReached = errors.New("some hosts were not reached")
 	// ErrUnanswered is returned if some nodes received a query but did not answer it, or have not completed the
 	// value of `set --wait`.
-	ErrUnanswered = errors.New("some nodes did not answer")
+	ErrUnanswered = errors.New("some hosts did not answer")
 	// ErrIssuerAccepted is returned if some members still accept certificates from the CA of an evicted keeper.
-	ErrIssuerAccepted = errors.New("some members go on to accept what its issuing CA signs")
+	ErrIssuerAccepted = errors.New("some hosts still accept certificates signed by that keeper's issuing key")
 	// ErrMembersTooOld is returned if some members are too old to apply a trust list, which names the hosts that
 	// stay trusted after a theft.
 	ErrMembersTooOld = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
@@ -151,16 +151,17 @@ func HintOf(err error) problem.Fix {
 		return hint
 	}
 	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		return problem.Do("make a client that may: {} on the laptop or a keeper, then {} here",
+		return problem.Do("to create a client with that permission, run {} on the laptop or a keeper, then {} here",
 			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
 	if ExitCode(err) == ExitForbidden {
 		return problem.Do(
-			"your identity is in client/ of your home. For another, run {} on the laptop or a keeper, then {} here",
+			"this command used the identity in your home's client folder. To create another, run {} on the "+
+				"laptop or a keeper, then {} here",
 			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
 	return nil
 }
 
 // ErrValuesIgnored is returned if a value is set, but some agents are too old to store it.
-var ErrValuesIgnored = errors.New("some hosts have an older version that ignores values")
+var ErrValuesIgnored = errors.New("some hosts run an older version that ignores values")

@@ -165,3 +165,17 @@ func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
 		}
 	}
 }
+
+func TestHintIgnoresTheGrantThatTheAgentNames(t *testing.T) {
+	for want, grants := range map[string][]rpcauth.Grant{
+		"--again --grant GRANT`":                          nil,
+		"--again --grant event:deploy`":                   {"event:deploy"},
+		"--again --grant members:read --grant keys:read`": {"members:read", "keys:read"},
+	} {
+		s := Session{Operator: new(homedir.Client), NeededGrants: grants}
+		err := s.ExplainCallError(remoteError(connect.CodePermissionDenied, `client "ci" needs the grant "admin"`))
+		if got := HintOf(err).String(); !strings.Contains(got, want) {
+			t.Errorf("got the hint %q, want %q", got, want)
+		}
+	}
+}

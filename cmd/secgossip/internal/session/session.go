@@ -26,6 +26,10 @@ type Session struct {
 	IsClientOnly bool           // the home has no node, so commands for the agent's host cannot use it
 	Host         *client.Client // additional connection through the host socket, or nil
 	OwnSocket    func() string  // returns the socket of the home's agent; nil without a client
+
+	// NeededGrants holds the grants that the command needs, or nil if they are unknown. Hints name only these grants,
+	// because a hostile agent could name any grant in its refusal.
+	NeededGrants []rpcauth.Grant
 }
 
 // Use opens a session, passes it to f, and closes it. It sets no time limit.
@@ -49,14 +53,22 @@ func (s *Session) IsGranted(verbs ...rpcauth.Verb) bool {
 
 // HasGrant reports whether the token of a client has the admin grant or a grant for one of the verbs.
 func HasGrant(operator *homedir.Client, verbs ...rpcauth.Verb) bool {
-	raw, err := rpcauth.ParseTokenText(operator.Token)
-	if err != nil {
-		return false
-	}
-	token, err := rpcauth.InspectToken(raw)
-	return err == nil && slices.ContainsFunc(token.Grants, func(g rpcauth.Grant) bool {
+	return slices.ContainsFunc(listGrants(operator), func(g rpcauth.Grant) bool {
 		return g == rpcauth.Grant(rpcauth.Admin) || slices.Contains(verbs, g.Verb())
 	})
+}
+
+// listGrants returns the grants in the token of a client, or nil if the token is malformed.
+func listGrants(operator *homedir.Client) []rpcauth.Grant {
+	raw, err := rpcauth.ParseTokenText(operator.Token)
+	if err != nil {
+		return nil
+	}
+	token, err := rpcauth.InspectToken(raw)
+	if err != nil {
+		return nil
+	}
+	return token.Grants
 }
 
 // SigningToken returns the token for a request that the command signs itself. It first makes a call, because the agent

@@ -65,7 +65,7 @@ func newAuditShowCmd(e *cli.Env) *cobra.Command {
 	flags.StringVar(&filter.By, "by", "", "show only what this `CLIENT`, host or token ID did")
 	flags.StringVar(&filter.Name, "name", "", "show only records about the event or host `NAME`; * matches any text")
 	flags.BoolVar(&filter.IsRefused, "refused", false, "show only refusals and problems")
-	flags.BoolVar(&isForAllAgents, "all-agents", false, "merge the logs of all agents of this client")
+	flags.BoolVar(&isForAllAgents, "all-agents", false, "merge the logs from all of this client's agents")
 	return cmd
 }
 
@@ -87,7 +87,7 @@ func showAuditOfHost(ctx context.Context, e *cli.Env, filter audit.Filter) error
 		return e.PrintRecord(r, func() string { return auditLine(r, r.Token != "" && r.Token != firstTokens[r.Actor]) })
 	})
 	if err == nil && !isNamed {
-		e.Warn(fmt.Sprintf("no record names a client or node %.64q", filter.By))
+		e.Warn(fmt.Sprintf("found no records for a client or host named %.64q", filter.By))
 	}
 	return err
 }
@@ -135,15 +135,15 @@ func readAudit(e *cli.Env, each func(audit.Record, audit.Hash) error) (node stri
 		err = problem.New(err, "run this as root, or as the agent's user")
 	} else if err == nil && head.Number == 0 {
 		err = problem.New(fmt.Errorf("%s has no audit log", dir.State()),
-			"start the agent of this host, which writes the audit log")
+			"start the agent on this host to create the audit log")
 	}
 	return by.Name, head, err
 }
 
 func brokenAuditError(chainErr *audit.ChainError) error {
-	return problem.New(fmt.Errorf("the audit log is not as it was written: %w", chainErr),
-		"inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a "+
-			"reinstall under the same name, a disk failure, or a change by root")
+	return problem.New(fmt.Errorf("the audit log was modified or damaged: %w", chainErr),
+		"inspect this host, and check the other hosts' logs from that time. Possible causes: a restore from a "+
+			"backup, a reinstall under the same name, a disk failure, or a change by root")
 }
 
 // auditView is the JSON output of `audit verify`.
@@ -194,11 +194,11 @@ func newAuditVerifyCmd(e *cli.Env) *cobra.Command {
 				return err
 			}
 			if asking != nil {
-				e.Warn("cannot ask the other members: {}. That needs a running agent, and a client on this host "+
-					"with the grant query:_witness", term.SafeText(rpc.ErrorText(asking)))
+				e.Warn("cannot compare the log with other hosts: {}. This requires a running agent, and a client "+
+					"on this host with the query:_witness grant", term.SafeText(rpc.ErrorText(asking)))
 			}
 			return session.SilentNodesError(missing,
-				"they may have seen other records: run {} again when {} shows them alive",
+				"those hosts may have seen different records. Run {} again once {} shows that they are alive",
 				problem.Here("secgossip audit verify"), problem.Here("secgossip members"))
 		},
 	}
@@ -224,7 +224,7 @@ func printComparison(w io.Writer, hashes map[uint64]audit.Hash, witnessed map[st
 	if hasCompared {
 		fmt.Fprintln(w, "Root on this host could rewrite the log, and replace those checkpoints in about two hours.")
 	} else {
-		fmt.Fprintln(w, "Compared no checkpoints from other hosts, so this check cannot detect a rewrite by root.")
+		fmt.Fprintln(w, "No checkpoints from other hosts were compared, so a rewrite by root would go undetected.")
 	}
 	fmt.Fprintln(w, "For lasting proof, export the log to another machine regularly: secgossip audit show --json")
 }

@@ -55,7 +55,7 @@ func showAuditOfAgents(ctx context.Context, e *cli.Env, s *session.Session, filt
 			return answer.err
 		case answer.err != nil:
 			failed = append(failed, term.SafeText(agents[i]))
-			e.Warn("cannot read the log of {}: {}", term.SafeText(agents[i]), session.DescribeNewCallError(answer.err))
+			e.Warn("cannot read the log on {}: {}", term.SafeText(agents[i]), session.DescribeNewCallError(answer.err))
 		case !slices.Contains(read, answer.GetNode()):
 			read, records = append(read, answer.GetNode()), append(records, answer.listRecords()...)
 			warnOfPartialAudit(e, answer)
@@ -73,10 +73,10 @@ func showAuditOfAgents(ctx context.Context, e *cli.Env, s *session.Session, filt
 	unread := slices.DeleteFunc(cluster.NamesOf(members.GetMembers()),
 		func(name string) bool { return slices.Contains(read, name) })
 	if len(unread) > 0 {
-		e.Warn("these logs were not read: {}. They may have further calls. Run {} there",
+		e.Warn("did not read the logs on {}, which may contain additional calls. To see them, run {} there",
 			term.SafeText(strings.Join(unread, ", ")), problem.OnOther("secgossip audit show"))
 	}
-	return session.SilentNodesError(failed, "run this again when these agents are reachable and upgraded")
+	return session.SilentNodesError(failed, "run the command again once these agents are reachable and upgraded")
 }
 
 // fetchAudit asks one agent for its records.
@@ -111,11 +111,11 @@ func (a auditAnswer) listRecords() (records []agentRecord) {
 func warnOfPartialAudit(e *cli.Env, answer auditAnswer) {
 	node := term.SafeText(answer.GetNode())
 	if answer.GetCut() {
-		e.Warn("the answer of {} is cut after its latest {} records. Add a filter, or run {} there",
+		e.Warn("the results from {} were truncated to the latest {} records. Add a filter, or run {} there",
 			node, len(answer.GetRecords()), problem.OnOther("secgossip audit show"))
 	}
 	if damage := answer.GetDamage(); damage != "" {
-		e.Warn("the log of {} is not as it was written: {}. Run {} there",
+		e.Warn("the log on {} was modified or damaged: {}. Run {} there",
 			node, term.SafeText(damage), problem.OnOther("secgossip audit verify"))
 	}
 }

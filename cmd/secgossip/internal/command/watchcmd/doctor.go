@@ -115,10 +115,11 @@ func checkHomeAccess(e *cli.Env, at homedir.Home) error {
 	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && sudoUserHome != "":
 		return problem.New(err, cli.DescribeClientOfUser(sudoUser, sudoUserHome))
 	case errors.Is(err, fs.ErrPermission):
-		return problem.New(fmt.Errorf("%w: %s is another user's", session.ErrForbidden, at), "run this as root: {}",
+		return problem.New(fmt.Errorf("%w: %s belongs to another user", session.ErrForbidden, at),
+			"run this as root: {}",
 			problem.Here("sudo secgossip --home {1} doctor", string(at)))
 	case errors.Is(err, homedir.ErrMissing) && !at.HasClientAlone() && e.HasInstalledHomeOnly(at):
-		return problem.New(fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s",
+		return problem.New(fmt.Errorf("%w: this user has no home, and the agent on this host uses %s",
 			session.ErrForbidden, homedir.InstalledHome),
 			"run this as root: {}", problem.Here("sudo secgossip doctor"))
 	}
@@ -131,17 +132,17 @@ func guessFailureCause(err error) string {
 	case errors.Is(err, pki.ErrRevoked):
 		return "the host at this address was evicted"
 	case session.IsAnyOf(err, proxy.ErrNoTunnel, proxy.ErrSetting):
-		return "this client calls through SECGOSSIP_PROXY, which gave it no connection to the agent"
+		return "the proxy in SECGOSSIP_PROXY did not connect this client to the agent"
 	case proxy.IsSet() && session.IsAnyOf(err, pki.ErrForeign, pki.ErrProfile):
 		return "the proxy in SECGOSSIP_PROXY inspects TLS, or leads to another cluster"
 	case session.IsAnyOf(err, pki.ErrForeign, pki.ErrProfile):
 		return "a gateway inspects TLS, or the agent at this address belongs to another cluster"
 	case errors.Is(err, sshagent.ErrKey):
-		return "this client signs through ssh-agent, which is stopped, is locked or lacks the key"
+		return "this client signs through ssh-agent, which is not running, is locked or does not have the key"
 	case code == session.ExitUnreachable:
 		return "the agent is not running, listens on another address, or is blocked by a firewall"
 	case code == session.ExitForbidden:
-		return "the certificate or token of this client has expired, was revoked, or lacks a grant"
+		return "this client's certificate or token has expired, was revoked, or is missing a grant"
 	}
 	return ""
 }
@@ -157,7 +158,8 @@ func examineCluster(ctx context.Context, e *cli.Env, at homedir.Home, view *doct
 	}
 	view.Agent = "running"
 	if connect.CodeOf(err) == connect.CodePermissionDenied && at.HasClientAlone() {
-		e.Warn("the agent accepts this client. The cluster was not examined: {}", term.SafeText(rpc.ErrorText(err)))
+		e.Warn("the agent accepts this client, but the cluster could not be checked: {}",
+			term.SafeText(rpc.ErrorText(err)))
 		return
 	}
 	if err != nil {
@@ -187,6 +189,10 @@ func examineCluster(ctx context.Context, e *cli.Env, at homedir.Home, view *doct
 	}
 	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListMembers, new(secgossipv1.ListMembersRequest)) // nil is empty
 	view.Notes = append(view.Notes, doctor.CheckAdvertised(view.Reach, listed.GetMembers())...)
+	if s.IsClientOnly { // all results so far concern the agent's host
+		nameHost(health.Node, view.Findings)
+		nameHost(health.Node, view.Notes)
+	}
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool {
 		return len(h.Endpoints) > 0 && h.Problem == ""
 	})
@@ -204,6 +210,13 @@ func examineCluster(ctx context.Context, e *cli.Env, at homedir.Home, view *doct
 		if !view.hasFinding(advice) {
 			view.Notes = append(view.Notes, doctor.ClusterFinding(advice))
 		}
+	}
+}
+
+// nameHost puts the name of a host before each description, so that "this host" cannot mean the laptop.
+func nameHost(node string, findings []doctor.Finding) {
+	for i, f := range findings {
+		findings[i].Description = node + ": " + f.Description
 	}
 }
 
@@ -247,7 +260,7 @@ func describeFindings(w io.Writer, view doctorView) {
 func describeFinding(w io.Writer, title string, f doctor.Finding) {
 	io.WriteString(w, wrapParagraph(title, f.Description))
 	io.WriteString(w, wrapParagraph("   cause: ", f.Cause))
-	io.WriteString(w, wrapParagraph("   do:    ", f.FormatStep()))
+	io.WriteString(w, wrapParagraph("   hint:  ", f.FormatStep()))
 }
 
 // lineWidth is the number of columns at which doctor wraps its output.

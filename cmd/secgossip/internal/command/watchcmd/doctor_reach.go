@@ -19,7 +19,7 @@ func describeReach(w io.Writer, all []doctor.ProbeReport) {
 	if len(all) < 2 {
 		return
 	}
-	fmt.Fprintln(w, "\nReachability between members (ok: UDP; tcp: only TCP; NO: not directly; ?: unknown):")
+	fmt.Fprintln(w, "\nReachability between hosts (ok: UDP; tcp: only TCP; NO: not directly; ?: unknown):")
 	title := []string{""}
 	for i := range all {
 		title = append(title, fmt.Sprint(i+1))

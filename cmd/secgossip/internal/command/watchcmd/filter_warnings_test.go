@@ -28,9 +28,9 @@ func TestFilterThatMatchesNoMemberIsReported(t *testing.T) {
 		filter memberFilter
 		want   string
 	}{
-		"another name":  {memberFilter{name: "web-2"}, `no member has a name that matches "web-2"`},
-		"another tag":   {memberFilter{tags: []string{"rol=web"}}, "do you mean role?"},
-		"another value": {memberFilter{tags: []string{"role=mail"}}, `no member has a tag "role" that matches`},
+		"another name":  {memberFilter{name: "web-2"}, `no host name matches "web-2"`},
+		"another tag":   {memberFilter{tags: []string{"rol=web"}}, "did you mean role?"},
+		"another value": {memberFilter{tags: []string{"role=mail"}}, `no host has a matching value for the tag "role"`},
 		"each fits one": {memberFilter{name: "web-.*", tags: []string{"role = db"}}, ""},
 	} {
 		var said strings.Builder

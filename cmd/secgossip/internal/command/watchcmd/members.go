@@ -51,7 +51,7 @@ func NewMembersCmd(e *cli.Env) *cobra.Command {
 			}
 			for _, text := range filter.tags {
 				if _, expression, _ := scalar.ParsePair(text); expression == "" {
-					e.Warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag",
+					e.Warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches any value of the tag",
 						text))
 				}
 			}
@@ -184,7 +184,7 @@ func pathText(path string) string {
 // warnOfFilter explains why a filter selected no member.
 func warnOfFilter(e *cli.Env, f *memberFilter, members []*secgossipv1.Member) {
 	if !slices.ContainsFunc(members, func(m *secgossipv1.Member) bool { return f.nameRE.MatchString(m.GetName()) }) {
-		e.Warn(fmt.Sprintf("no member has a name that matches %.64q", f.name))
+		e.Warn(fmt.Sprintf("no host name matches %.64q", f.name))
 	}
 	eventcmd.WarnOfUnmatched(e, members, nil, f.tagREs)
 }

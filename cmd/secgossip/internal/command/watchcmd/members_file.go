@@ -70,7 +70,7 @@ func updateListFile(e *cli.Env, path, text, then string) error {
 	if !isPending {
 		err = removeIfExists(marker)
 	}
-	return errors.Join(fmt.Errorf("%s is as before, because this failed: %s: %w", path, then, failure), err)
+	return errors.Join(fmt.Errorf("rolled back %s because the --then command failed: %s: %w", path, then, failure), err)
 }
 
 // removeIfExists removes a file, and ignores the error if the file does not exist or path is empty.

@@ -39,13 +39,13 @@ var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 func (f *hostListFlags) checkListFlags() error {
 	switch {
 	case f.line == "" && (f.head != "" || f.path != ""):
-		return fmt.Errorf("%w: --head and --write go with --line", session.ErrUsage)
+		return fmt.Errorf("%w: --head and --write require --line", session.ErrUsage)
 	case f.path == "" && f.command != "":
-		return fmt.Errorf("%w: --then goes with --write", session.ErrUsage)
+		return fmt.Errorf("%w: --then requires --write", session.ErrUsage)
 	}
 	for _, name := range placeholderPattern().FindAllString(f.line, -1) {
 		if !slices.Contains(linePlaceholders, name) {
-			return fmt.Errorf("%w: --line: unknown %s; there are %s",
+			return fmt.Errorf("%w: --line: unknown placeholder %s; expected one of %s",
 				session.ErrUsage, name, strings.Join(linePlaceholders, ", "))
 		}
 	}

@@ -31,7 +31,7 @@ func NewStreamCmd(e *cli.Env) *cobra.Command {
 			}
 			for _, filter := range filters {
 				if filter == "user:" || filter == "query:" {
-					return fmt.Errorf("%w: %q has no name after the colon; write %s for all names",
+					return fmt.Errorf("%w: %q has no name after the colon; use %s to match all names",
 						session.ErrUsage, filter, strings.TrimSuffix(filter, ":"))
 				}
 			}
@@ -94,7 +94,7 @@ func (r *renewingStream[T]) Receive() (T, error) {
 		return batch, refusal
 	}
 	r.Receiver = next
-	r.warn("reconnected with the renewed token; records from this moment may be missing or repeated")
+	r.warn("reconnected with the renewed token; records from around this time may be missing or duplicated")
 	return batch, nil
 }
 

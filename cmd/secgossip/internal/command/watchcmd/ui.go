@@ -72,7 +72,7 @@ func performBrowserAction(
 	ctx context.Context, s *session.Session, action string, input map[string]string,
 ) (string, error) {
 	if action != "event" || s.Operator == nil {
-		return "", fmt.Errorf("%q cannot be done here", action)
+		return "", fmt.Errorf("the action %q is not available in this console", action)
 	}
 	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
 	if err != nil {
