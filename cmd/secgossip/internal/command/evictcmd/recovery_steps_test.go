@@ -43,19 +43,3 @@ func TestNamesFromAHostStayOneArgument(t *testing.T) {
 		}
 	}
 }
-
-func TestKeeperIsInvitedAgainAsAKeeper(t *testing.T) {
-	for via, want := range map[string]string{
-		"root@c": "secgossip invite a --role keeper --via HOST\n  secgossip invite b --via HOST\n",
-		"":       "node a --role keeper --out - | ssh root@HOST secgossip enroll\n  secgossip invite b | ssh",
-	} {
-		view := &recoveryView{via: via, InvalidatedIdentities: []recoveryIdentityView{
-			{Kind: "node", Name: "a", Keeper: true}, {Kind: "node", Name: "b"},
-		}}
-		var out strings.Builder
-		view.showInvitations(&out)
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("with --via %q: got %q, want it to contain %q", via, out.String(), want)
-		}
-	}
-}

@@ -307,7 +307,13 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 func (view *recoveryView) showInvitations(w io.Writer) {
 	var invitations []string
 	for _, identity := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
-		line := view.formatInvitation(identity)
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", term.QuoteName(identity.Name))
+		if view.via != "" {
+			line = fmt.Sprintf("secgossip invite %s --via HOST", term.QuoteName(identity.Name))
+		}
+		if identity.Kind == pki.KindClient.String() {
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", term.QuoteName(identity.Name))
+		}
 		isTaken := identity.Kind == pki.KindClient.String() && identity.Name == cmp.Or(view.laptopClient, "operator") ||
 			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool {
 				return other.Name == identity.Name && other.Kind == identity.Kind
@@ -326,20 +332,4 @@ func (view *recoveryView) showInvitations(w io.Writer) {
 		fmt.Fprintln(w, "The trust list also revokes clients that this host has not seen, such as those on keepers. "+
 			"They are not listed here.")
 	}
-}
-
-// formatInvitation returns the command that enrolls an identity again in its previous role.
-func (view *recoveryView) formatInvitation(identity recoveryIdentityView) string {
-	name := term.QuoteName(identity.Name)
-	switch {
-	case identity.Kind == pki.KindClient.String():
-		return fmt.Sprintf("secgossip invite client %s --grant GRANT", name)
-	case identity.Keeper && view.via != "":
-		return fmt.Sprintf("secgossip invite %s --role keeper --via HOST", name)
-	case identity.Keeper: // invite accepts --role only with --via
-		return fmt.Sprintf("secgossip pki issue node %s --role keeper --out - | ssh root@HOST secgossip enroll", name)
-	case view.via != "":
-		return fmt.Sprintf("secgossip invite %s --via HOST", name)
-	}
-	return fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", name)
 }
