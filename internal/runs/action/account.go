@@ -31,7 +31,7 @@ func FindAccount(name string) (Account, error) {
 	}
 	account := Account{Name: found.Username, Home: found.HomeDir, UID: int(uid), GID: int(gid), Groups: groups}
 	if os.Geteuid() != 0 && !account.IsCurrent() {
-		return Account{}, fmt.Errorf("user %q: only an agent that is root can run an action as another user", name)
+		return Account{}, fmt.Errorf("user %q: the agent must be root to run an action as another user", name)
 	}
 	return account, nil
 }

@@ -63,7 +63,7 @@ var namePattern = pattern.New(`^[A-Za-z0-9._-]+$`)
 // CheckName returns an error if name is not a valid action name.
 func CheckName(name string) error {
 	if len(name) > maxName || !namePattern().MatchString(name) {
-		return fmt.Errorf("%.*q: an action has a name of 1 to %d letters, digits, dots, underscores and dashes",
+		return fmt.Errorf("%.*q: an action's name must be 1 to %d letters, digits, dots, underscores and dashes",
 			maxName, name, maxName)
 	}
 	return nil

@@ -72,7 +72,7 @@ func TestEachSettingIsTakenOverOrExplained(t *testing.T) {
 		if o.setting == "" && o.hint == "" {
 			t.Errorf("%s has no place here, and nothing says what takes it", o.key)
 		}
-		if what := HintFor(strings.ToUpper(o.key)); !strings.HasPrefix(what, HintPrefix) || !strings.Contains(what, o.setting+o.hint) {
+		if what := HintFor(strings.ToUpper(o.key)); !strings.HasPrefix(what, " (a Serf setting)") || !strings.Contains(what, o.setting+o.hint) {
 			t.Errorf("%s: got %q", o.key, what)
 		}
 	}

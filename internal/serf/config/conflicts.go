@@ -21,29 +21,30 @@ func (t *translation) avoidSerfConflicts() {
 		if hosts := t.settingList(key); len(hosts) > 0 {
 			o, _ := optionOf(key)
 			delete(t.settings, o.setting)
-			t.addRemark(key, fmt.Sprintf("left out: Serf answers at %s, and `enroll` has noted where the members are",
+			t.addRemark(key, fmt.Sprintf("omitted: Serf is listening at %s, and `enroll` saved addresses to join",
 				strings.Join(hosts, ", ")))
 		}
 	}
 	if len(t.settingList("event_handlers")) > 0 {
 		delete(t.settings, "event-handler")
-		t.addRemark("event_handlers", "left out: Serf runs them, until you move them from its settings to those here")
+		t.addRemark("event_handlers", "omitted: Serf runs these handlers until you move them to secgossip's settings")
 	}
 	t.settings["bind"] = withPort(t.settings["bind"], "0.0.0.0", alternateGossipPort)
-	t.addRemark("bind", fmt.Sprintf("%s here, because Serf has its port. Open port %s, TCP and UDP",
+	t.addRemark("bind", fmt.Sprintf("changed to %s, because Serf keeps its port. Open port %s for TCP and UDP",
 		t.settings["bind"], alternateGossipPort))
 	if all, ok := t.settings["advertise"].([]string); ok {
 		t.settings["advertise"] = []string{withPort(all[0], "", alternateGossipPort)}
 	}
 	t.settings["rpc-addr"] = withPort(t.settings["rpc-addr"], "127.0.0.1", alternateRPCPort)
-	t.addRemark("rpc_addr", fmt.Sprintf("%s here, because Serf has its port", t.settings["rpc-addr"]))
+	t.addRemark("rpc_addr", fmt.Sprintf("changed to %s, because Serf keeps its port", t.settings["rpc-addr"]))
 }
 
 // warnOfSerfConflicts adds a remark if a setting prevents the agent from running while Serf still runs.
 func (t *translation) warnOfSerfConflicts() {
 	for _, key := range []string{"start_join", "retry_join", "bind", "rpc_addr"} {
 		if _, set := t.values[key]; set {
-			t.addRemark(key, "taken over as it is: stop Serf first, here and on the hosts to join by. While it still runs, import its settings with --beside")
+			t.addRemark(key, "imported unchanged: stop Serf first, here and at the join addresses. "+
+				"To keep Serf running, import its settings with --beside")
 			return // one remark covers all conflicts
 		}
 	}

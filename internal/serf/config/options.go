@@ -29,12 +29,12 @@ type option struct {
 }
 
 const (
-	keysHint    = "not needed: every packet is encrypted, and keepers make and replace the keys"
-	limitsHint  = "not needed: queries have up to 512 bytes, events and answers up to 1 MiB"
-	namesHint   = "not needed: the name of a node belongs to its key"
+	keysHint    = "not needed: every packet is encrypted, and keepers create and rotate the keys"
+	limitsHint  = "not needed: queries can be up to 512 bytes, and events and answers up to 1 MiB"
+	namesHint   = "not needed: a host's name is bound to its key"
 	logHint     = "the log goes to stderr, which systemd stores; elsewhere, pipe it to `logger`"
 	metricsHint = "set metrics-addr, and let Prometheus read the metrics there"
-	familyHint  = "not needed: multicast DNS uses what the host has"
+	familyHint  = "not needed: multicast DNS uses the host's IP versions"
 )
 
 // options lists all settings of Serf 0.11.
@@ -56,22 +56,22 @@ var options = []option{
 	{key: "mdns.disable_ipv4", flag: "mdns-disable-ipv4", kind: yesNo, hint: familyHint},
 	{key: "mdns.disable_ipv6", flag: "mdns-disable-ipv6", kind: yesNo, hint: familyHint},
 	{key: "mdns.interface", flag: "mdns-iface", kind: text, setting: "mdns-iface"},
-	{key: "msgpackusenewtimeformat", kind: yesNo, hint: "not needed: no message holds such a time"},
-	{key: "node_name", flag: "node", kind: text, hint: "the name is in the node's certificate: give it to `secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"},
+	{key: "msgpackusenewtimeformat", kind: yesNo, hint: "not needed: no message uses that time format"},
+	{key: "node_name", flag: "node", kind: text, hint: "the name is in the host's certificate: pass it to `secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"},
 	{key: "profile", flag: "profile", kind: text, setting: "profile"},
 	{key: "protocol", flag: "protocol", kind: number, hint: "not needed: agents of different versions understand each other"},
 	{key: "query_response_size_limit", kind: number, hint: limitsHint},
 	{key: "query_size_limit", kind: number, hint: limitsHint},
-	{key: "reconnect_interval", kind: duration, hint: "not needed: members retry a failed member every 2 s"},
+	{key: "reconnect_interval", kind: duration, hint: "not needed: agents retry a failed host every 2 s"},
 	{key: "reconnect_timeout", kind: duration, setting: "reconnect-timeout"},
 	{key: "rejoin_after_leave", flag: "rejoin", kind: yesNo, setting: "rejoin"},
 	{key: "replay_on_join", flag: "replay", kind: yesNo, setting: "replay"},
 	{key: "retry_interval", flag: "retry-interval", kind: duration, setting: "retry-interval"},
 	{key: "retry_join", flag: "retry-join", kind: list, setting: "retry-join"},
 	{key: "retry_max_attempts", flag: "retry-max", kind: number, setting: "retry-max"},
-	{key: "role", flag: "role", kind: text, hint: "set the tag `role`"},
+	{key: "role", flag: "role", kind: text, hint: "set the `role` tag"},
 	{key: "rpc_addr", flag: "rpc-addr", kind: text, setting: "rpc-addr"},
-	{key: "rpc_auth", kind: text, hint: "make a client for each caller: `secgossip invite client NAME --grant GRANT`"},
+	{key: "rpc_auth", kind: text, hint: "create a client for each caller: `secgossip invite client NAME --grant GRANT`"},
 	{key: "skip_leave_on_interrupt", kind: yesNo, setting: "skip-leave-on-interrupt"},
 	{key: "snapshot_path", flag: "snapshot", kind: text, hint: "not needed: the agent remembers members and events in its state directory"},
 	{key: "start_join", flag: "join", kind: list, setting: "join"},
@@ -79,7 +79,7 @@ var options = []option{
 	{key: "statsite_addr", kind: text, hint: metricsHint},
 	{key: "syslog_facility", kind: text, hint: logHint},
 	{key: "tags", flag: "tag", kind: table, setting: "tag"},
-	{key: "tags_file", flag: "tags-file", kind: text, hint: "set the tags by `tag`; those that clients set are kept in the state directory"},
+	{key: "tags_file", flag: "tags-file", kind: text, hint: "set tags with `tag`; tags set by clients are kept in the state directory"},
 	{key: "tombstone_timeout", kind: duration, setting: "tombstone-timeout"},
 	{key: "user_event_size_limit", kind: number, hint: limitsHint},
 	{key: "validate_node_names", kind: yesNo, hint: namesHint},
@@ -95,21 +95,18 @@ func optionOf(key string) (option, bool) {
 	return option{}, false
 }
 
-// HintPrefix is the prefix of every non-empty result of HintFor.
-const HintPrefix = " of Serf"
-
 // HintFor returns a phrase that names the replacement for a Serf setting. Callers append the phrase to the
 // key. The result is empty if Serf has no such key.
 func HintFor(key string) string {
 	if strings.EqualFold(key, "mdns") {
-		return HintPrefix + ", of which mdns-iface is here"
+		key = "mdns.interface"
 	}
 	o, ok := optionOf(key)
 	switch {
 	case !ok:
 		return ""
 	case o.setting != "":
-		return HintPrefix + ", which is " + o.setting + " here"
+		return " (a Serf setting); did you mean " + o.setting + "?"
 	}
-	return HintPrefix + ": " + o.hint
+	return " (a Serf setting): " + o.hint
 }

@@ -86,7 +86,7 @@ func parseFirstValue(content []byte) (Config, error) {
 		}
 		var inner map[string]json.RawMessage
 		if err := json.Unmarshal(fields[key], &inner); err != nil {
-			problems = append(problems, fmt.Errorf("%s: want settings in braces", key))
+			problems = append(problems, fmt.Errorf("%s: expected settings in braces", key))
 		}
 		for _, name := range slices.Sorted(maps.Keys(inner)) {
 			set("mdns."+name, inner[name])
@@ -103,7 +103,7 @@ func (k kind) decodeJSON(raw json.RawMessage) (any, error) {
 	case yesNo:
 		return decodeValue[bool](raw, "true or false")
 	case list:
-		return decodeValue[[]string](raw, "a list of texts")
+		return decodeValue[[]string](raw, "a list of strings")
 	case table:
 		return decodeValue[map[string]string](raw, "NAME: VALUE pairs")
 	}
@@ -114,7 +114,7 @@ func (k kind) decodeJSON(raw json.RawMessage) (any, error) {
 // decodeValue decodes a JSON value of type T. want describes the type in the error.
 func decodeValue[T any](raw json.RawMessage, want string) (value T, err error) {
 	if json.Unmarshal(raw, &value) != nil {
-		return value, fmt.Errorf("want %s, found %.64s", want, raw)
+		return value, fmt.Errorf("expected %s, found %.64s", want, raw)
 	}
 	return value, nil
 }
@@ -125,7 +125,7 @@ func (k kind) checkDuration(s string) error {
 		return nil
 	}
 	if _, err := time.ParseDuration(s); err != nil {
-		return fmt.Errorf("%q: want a time with its unit, such as 30s", s)
+		return fmt.Errorf("%q: expected a duration with a unit, such as 30s", s)
 	}
 	return nil
 }

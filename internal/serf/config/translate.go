@@ -65,7 +65,7 @@ func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
 		t.settings["discover"] = discoveryName(name)
 		if t.settings["discover"] != name {
 			t.addRemark("discover",
-				fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.settings["discover"]))
+				fmt.Sprintf("changed to %s: names may only use a-z, 0-9 and -", t.settings["discover"]))
 		}
 	}
 	return t.settings, t.remarks, errors.Join(t.problems...)
@@ -110,12 +110,12 @@ func (t *translation) addImpliedTags(host Host) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			t.addRemark("tags_file",
-				fmt.Sprintf("there is no file %s here, so no tags were taken over; set them by `tag`", path))
+				fmt.Sprintf("%s does not exist, so no tags were imported; set them with `tag`", path))
 		case err != nil:
 			t.addProblem("tags_file", err)
 		default:
 			t.addRemark("tags_file",
-				"its tags were taken over; those that clients set from now on are kept in the state directory")
+				"imported its tags; from now on, tags set by clients are kept in the state directory")
 		}
 	}
 	maps.Copy(tags, t.settingTable("tags"))
@@ -144,7 +144,7 @@ func (t *translation) warnOfHandlers() {
 		for filter := range strings.SplitSeq(filters, ",") {
 			if _, name, named := strings.Cut(filter, ":"); named && name != "" &&
 				(len(name) > maxEventName || !eventNamePattern().MatchString(name)) {
-				t.addRemark("event_handlers", fmt.Sprintf("no event here can be called %q: names have 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
+				t.addRemark("event_handlers", fmt.Sprintf("invalid event name %q: expected 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func (t *translation) clampDurations() {
 		}
 		if got := min(max(wanted, bounds.least), bounds.most); got != wanted {
 			t.settings[o.setting] = got.String()
-			t.addRemark(key, fmt.Sprintf("%v here, the nearest allowed value to %s", got, text))
+			t.addRemark(key, fmt.Sprintf("changed to %v, the nearest allowed value to %s", got, text))
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (t *translation) resolveAddresses(host Host) {
 			continue
 		}
 		if looked {
-			t.addRemark(key, fmt.Sprintf("%s here, the address of %s now", address, text))
+			t.addRemark(key, fmt.Sprintf("set to %s, the current address of %s", address, text))
 		}
 		o, _ := optionOf(key)
 		t.settings[o.setting] = address
@@ -215,7 +215,7 @@ func (t *translation) bindToInterface(name string, host Host) {
 	switch {
 	case err != nil && host.IsForAnotherHost:
 		t.addRemark("interface",
-			fmt.Sprintf("this host has no address on %s: set `bind` to the one that the agent's host has there", name))
+			fmt.Sprintf("this host has no address on %s: set `bind` to that interface's address on the agent's host", name))
 	case err != nil:
 		t.addProblem("interface", err)
 		return
@@ -230,7 +230,7 @@ func (t *translation) bindToInterface(name string, host Host) {
 			chosen = net.JoinHostPort(chosen, port)
 		}
 		t.settings["bind"] = chosen
-		t.addRemark("interface", fmt.Sprintf("bind is %s here, the address of %s now", chosen, name))
+		t.addRemark("interface", fmt.Sprintf("bind is set to %s, the current address of %s", chosen, name))
 	}
 	if _, set := t.settings["mdns-iface"]; !set && t.settingText("discover") != "" {
 		t.settings["mdns-iface"] = name

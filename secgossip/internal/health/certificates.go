@@ -85,7 +85,7 @@ func (m *Monitor) expiringCertificates() []problem.Problem {
 	}
 	var others []string
 	for _, c := range m.overduePeerCredentials(now) {
-		others = append(others, fmt.Sprintf("that of %s %s", c.Name, formatExpiry(c.NotAfter, now)))
+		others = append(others, fmt.Sprintf("%s (%s)", c.Name, formatExpiry(c.NotAfter, now)))
 	}
 	if len(others) > 0 {
 		all = append(all, problem.MemberCertificatesEnd.New(joinTruncated(others)))
@@ -108,7 +108,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 		case m.findGoneMembers()[string(authority.Name)]:
 		default:
 			issuers = append(issuers,
-				fmt.Sprintf("that of %s %s", authority.Name, formatExpiry(authority.NotAfter, now)))
+				fmt.Sprintf("%s (%s)", authority.Name, formatExpiry(authority.NotAfter, now)))
 		}
 	}
 	if len(issuers) > 0 {
@@ -119,9 +119,9 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 
 func formatExpiry(end, now time.Time) string {
 	if end.Before(now) {
-		return "ended at " + formatMinute(end)
+		return "expired at " + formatMinute(end)
 	}
-	return "ends at " + formatMinute(end)
+	return "expires at " + formatMinute(end)
 }
 
 // joinTruncated joins the first eight entries of a list and appends the number of omitted entries.
@@ -138,11 +138,11 @@ func truncateList(all []string, most int) []string {
 // reenrollHint returns the instructions for giving this node a new identity.
 func reenrollHint(own *pki.Credential) problem.Fix {
 	if own.HasRole(pki.RoleKeeper) {
-		return problem.Do("on the host with the root key, {}; then replace node/ in this home with DIR/node",
+		return problem.Do("on the host with the root key, run {}, then replace node/ in this home with DIR/node",
 			problem.OnRoot("secgossip pki issue node {1} --role keeper --out DIR", own.Name))
 	}
-	return problem.Do("on the laptop or a keeper, {}. On this node, move the home away, run {}, paste the line, "+
-		"and put config.yaml back",
+	return problem.Do("on the laptop or a keeper, run {}. On this host, move the home aside, run {}, "+
+		"paste the invitation, and put config.yaml back",
 		problem.OnKeeper("secgossip invite {1}", own.Name), problem.Here("secgossip enroll"))
 }
 
