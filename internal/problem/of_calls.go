@@ -9,7 +9,7 @@ var (
 	NameTaken = declare(Declaration{
 		Code: "name-taken", Severity: Critical,
 		Fix: Do("choose another name, or free this one with {}, which requires the node:evict grant",
-			Here("secgossip evict NAME")),
+			Here("secgossip evict {1} {2}")),
 	})
 	NotKeeper = declare(Declaration{
 		Code: "not-a-keeper", Severity: Critical,

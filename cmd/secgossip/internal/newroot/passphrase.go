@@ -46,7 +46,7 @@ func NewPassphrase(
 				fmt.Errorf("%w: an unfinished rotation already created the new root key", session.ErrUsage),
 				"finish that rotation first, with its passphrase in --new-passphrase-file{}", home.SuggestRestart())
 		case exists:
-			return e.Prompter.ReadPassphrase(ctx, source.Path(), "Passphrase of the new root key: ")
+			return e.Prompter.ReadPassphrase(ctx, source.Path(), "Passphrase for the new root key: ")
 		}
 		return e.Prompter.ObtainNewPassphrase(ctx, source, "Passphrase for the new root key: ")
 	}

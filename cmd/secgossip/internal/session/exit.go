@@ -85,7 +85,7 @@ func SummaryError(sum verdict.Summary, incomplete error) error {
 	case verdict.Success:
 		return nil
 	case verdict.Incomplete:
-		return problem.New(fmt.Errorf("%w: %s", incomplete, sum.Text), "{}", sum.Hint)
+		return problem.New(fmt.Errorf("%s%.0w", sum.Text, incomplete), "{}", sum.Hint)
 	}
 	return problem.New(errors.New(sum.Text), "{}", sum.Hint)
 }
@@ -154,7 +154,7 @@ func HintOf(err error) problem.Fix {
 		return problem.Do("to create a client with that permission, run {} on the laptop or a keeper, then {} here",
 			problem.OnKeeper("secgossip invite client NAME --grant GRANT"), problem.Here("secgossip --home DIR enroll"))
 	}
-	if ExitCode(err) == ExitForbidden {
+	if _, hasOwnCode := errors.AsType[codedError](err); !hasOwnCode && ExitCode(err) == ExitForbidden {
 		return problem.Do(
 			"this command used the identity in your home's client folder. To create another, run {} on the "+
 				"laptop or a keeper, then {} here",

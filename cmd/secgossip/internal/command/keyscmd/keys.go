@@ -87,8 +87,8 @@ func configureRotationCmd(e *cli.Env, cmd *cobra.Command, req *secgossipv1.Rotat
 		for _, text := range args {
 			number, err := strconv.ParseUint(text, 10, 64)
 			if err != nil || number == 0 {
-				return fmt.Errorf("%w: invalid gossip key %q: expected a number from `keys list`",
-					session.ErrUsage, text)
+				// The error omits the argument, because users of Serf pass a secret key here.
+				return fmt.Errorf("%w: invalid gossip key: expected a number from `keys list`", session.ErrUsage)
 			}
 			req.Epoch = number
 		}

@@ -66,7 +66,7 @@ func inviteOne(
 	}
 	answer, err := s.Invite(ctx, &secgossipv1.InviteRequest{Invitation: signed, Again: order.isRepeat})
 	if connect.CodeOf(err) == connect.CodeAlreadyExists && order.Kind == pki.KindClient {
-		return view, explainTakenClient(err, order.isRepeat, name == s.Operator.Name)
+		return view, explainTakenClient(err, name, order.isRepeat, name == s.Operator.Name)
 	}
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return view, problem.New(err, "use --rpc-addr to connect to the keeper that issued the token. If you cannot, "+
@@ -74,7 +74,7 @@ func inviteOne(
 			problem.Here("secgossip evict client {1}", name))
 	}
 	if err != nil {
-		return view, explainInvite(err)
+		return view, explainInvite(err, name)
 	}
 	if held := answer.GetHeldGrants(); order.isRepeat && !order.hasHeldGrants && len(held) > 0 {
 		for _, grant := range order.Grants {
@@ -142,7 +142,7 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 }
 
 // explainTakenClient adds a hint to the refusal of a client's name.
-func explainTakenClient(err error, isRepeat, isOwnName bool) error {
+func explainTakenClient(err error, name pki.Name, isRepeat, isOwnName bool) error {
 	switch {
 	case isRepeat:
 		return problem.NameTaken.Wrap(err, "run this command as the client that originally invited it, "+
@@ -150,16 +150,17 @@ func explainTakenClient(err error, isRepeat, isOwnName bool) error {
 	case isOwnName:
 		return problem.NameTaken.Wrap(err, "use another name, because this one belongs to your own client")
 	}
-	return problem.NameTaken.Wrap(err, "{}. To add grants to that client, use --again", problem.NameTaken.Fix)
+	return problem.NameTaken.Wrap(err, "{}. To add grants to that client, use --again",
+		problem.NameTaken.Fix.With(pki.KindClient, name))
 }
 
 // explainInvite adds a hint to the error with which a keeper refused an invitation.
-func explainInvite(err error) error {
+func explainInvite(err error, name pki.Name) error {
 	switch status := connect.CodeOf(err); {
 	case status == connect.CodeAlreadyExists && rpc.HasProblem(err, problem.NameAlive):
 		return problem.NameAlive.Explain(err)
 	case status == connect.CodeAlreadyExists:
-		return problem.NameTaken.Explain(err)
+		return problem.NameTaken.Wrap(err, "{}", problem.NameTaken.Fix.With(pki.KindNode, name))
 	case status == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NotKeeper):
 		return problem.NotKeeper.Explain(err)
 	case status == connect.CodeInvalidArgument && rpc.HasProblem(err, problem.OldAgentForHosts):
