@@ -179,7 +179,7 @@ func fireAndShow(
 	e.RecordChange("event %s was sent", event.ID)
 	warnOfNoTarget(ctx, s, e, req.Nodes, req.Tags)
 	if event.DiffersFromValue && len(req.Nodes)+len(req.Tags) == 0 {
-		e.Warn("the stored value of {} differs from this payload, and new hosts get the stored value. "+
+		e.Warn("the stored value of {} differs from this payload, and new hosts will get the stored value. "+
 			"To change it, run {}", req.Name,
 			problem.Here("secgossip set {1} VALUE", req.Name))
 	}

@@ -36,7 +36,7 @@ func NewGetCmd(e *cli.Env) *cobra.Command {
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 	}
 	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, for up to 5m unless you set --timeout")
-	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")
+	history := cmd.Flags().Bool("history", false, "show the last 20 runs for this value on each host")
 	var showsOutput bool
 	addOutputFlag(cmd, &showsOutput)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -118,7 +118,7 @@ func showValue(ctx context.Context, e *cli.Env, s *session.Session, name string)
 	view.addHosts(hosts)
 	defer noteVanishedHosts(ctx, e, s, name)
 	if view.IsRevoked {
-		e.Warn(fmt.Sprintf("client %s was evicted, so hosts no longer start handlers for this value. "+
+		e.Warn(fmt.Sprintf("client %s was evicted, so hosts will no longer start handlers for this value. "+
 			"If the value is correct, set it again",
 			term.SafeText(view.SetBy)))
 	}

@@ -150,7 +150,7 @@ func showHandlers(e *cli.Env, w io.Writer, views []handlerView, width int) {
 	for _, v := range views {
 		if len(v.WaitsFor) > 0 {
 			fmt.Fprintf(w, "handler %d is waiting for handler %s to finish earlier events, "+
-				"because they may write to the same files (see handler-writable, writable)\n",
+				"because they may write to the same files (see the `handler-writable` and `writable` settings)\n",
 				v.Number, strings.Trim(fmt.Sprint(v.WaitsFor), "[]"))
 		}
 		if len(v.MissingLayers) > 0 {

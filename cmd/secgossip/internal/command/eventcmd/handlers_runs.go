@@ -26,7 +26,7 @@ func newRunsCmd(e *cli.Env) *cobra.Command {
 	var handler, limit uint32
 	cmd := &cobra.Command{
 		Use:   "runs",
-		Short: "Show the latest runs of handlers",
+		Short: "Show the latest handler runs",
 		Example: `  # See what the handlers printed for one event
   secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

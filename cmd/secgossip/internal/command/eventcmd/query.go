@@ -66,7 +66,7 @@ func NewQueryCmd(e *cli.Env) *cobra.Command {
 	cmd := acceptPayloadArgument(&cobra.Command{
 		Use:   "query NAME [PAYLOAD]",
 		Short: "Send a query to every host and show the answers",
-		Example: `  # Send the query load, with the payload 1m, to the web hosts
+		Example: `  # Send the 'load' query to the web hosts, with the payload 1m
   secgossip query --tag role=web.* load 1m`,
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
@@ -148,7 +148,7 @@ func showQuery(ctx context.Context, e *cli.Env, req *rpcauth.QueryRequest, noAck
 	}
 	if len(missing)+len(view.UnansweredNodes)+len(view.Responses)+len(view.Binary) == 0 && !e.JSON {
 		e.Warn(fmt.Sprintf("no host returned an answer. Check that a handler has the filter query:%s, "+
-			"or is named query-%[1]s in the handlers folder. If so, it may have printed nothing", req.Name))
+			"or is named query-%[1]s in the handlers folder. If so, the handler may have printed nothing", req.Name))
 	}
 	return queryError(missing, view.UnansweredNodes)
 }

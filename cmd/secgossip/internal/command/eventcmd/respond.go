@@ -24,7 +24,7 @@ func NewRespondCmd(e *cli.Env) *cobra.Command {
   secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42`,
 	}, func(cmd *cobra.Command, id string, args []string) error {
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {
-			return fmt.Errorf("%w: query ID %.40q: expected 32 hexadecimal digits, as shown by the stream command",
+			return fmt.Errorf("%w: query ID %.40q: expected 32 hexadecimal digits, as shown by `secgossip stream`",
 				session.ErrUsage, id)
 		}
 		payload, err := readPayload(e, args, reply.MaxPayload)

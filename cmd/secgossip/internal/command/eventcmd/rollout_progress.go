@@ -127,21 +127,21 @@ func (p *rolloutPrinter) warnOfHosts(answers map[string]*secgossipv1.ValueProgre
 func (p *rolloutPrinter) warningFor(answer *secgossipv1.ValueProgress) string {
 	switch facts := answer.GetRollout(); {
 	case answer == nil:
-		return "the agent may be too old for values, in which case a rollback with `set` skips the host"
+		return "the agent may be too old to support values, in which case a rollback with `set` would skip the host"
 	case verdict.LacksValueHandler(answer) && facts.GetHasEventHandler():
-		return fmt.Sprintf("the handler matches only user:%s, so a rollback with `set` skips the host. "+
+		return fmt.Sprintf("the handler matches only user:%s, so a rollback with `set` would skip the host. "+
 			"Add the filter set:%[1]s", p.name)
 	case facts.GetSkipsOlderEvents():
 		return ""
 	case verdict.LacksValueHandler(answer):
-		return fmt.Sprintf("the agent is an older version and has no set:%s handler, so a rollback with `set` skips "+
-			"the host", p.name)
+		return fmt.Sprintf("the agent is an older version and has no set:%s handler, "+
+			"so a rollback with `set` would skip the host", p.name)
 	case facts == nil:
-		return "the agent is an older version that reruns the handlers when the value is stored, " +
-			"on all such hosts at once. Upgrade secgossip there"
+		return "the agent is an older version that will rerun the handlers when the value is stored, " +
+			"on all such hosts at once. Upgrade secgossip on that host"
 	}
 	return "the agent is an older version that may still run its rollout step after you roll back with an event. " +
-		"Upgrade secgossip there"
+		"Upgrade secgossip on that host"
 }
 
 // listHints returns advice for the hosts that have stopped a rollout.
@@ -168,7 +168,7 @@ func (p *rolloutPrinter) listHints(r client.Rollout) (hints []problem.Fix) {
 		}
 	}
 	if len(repeaters) > 0 {
-		hints = append(hints, problem.Do("every rollout starts with {}, "+
+		hints = append(hints, problem.Do("every rollout will start with {}, "+
 			"because the latest run there has not succeeded. "+
 			"To exclude a host, remove its handler for {} and run {} there, or stop its agent",
 			strings.Join(repeaters, ", "), p.name, problem.OnOther("secgossip reload")))

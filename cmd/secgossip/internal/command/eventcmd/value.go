@@ -110,7 +110,8 @@ func WarnOfRevokedValues(ctx context.Context, e *cli.Env, s *session.Session) {
 	}
 	for _, v := range listed.GetValues() {
 		if v.GetRevoked() {
-			e.Warn("hosts no longer start handlers for a value that {} set. If the value is correct, set it again: {}",
+			e.Warn("hosts will no longer start handlers for a value that {} set. If the value is correct, "+
+				"set it again: {}",
 				term.SafeText(v.GetPrincipal()),
 				problem.Here(NewValueView(v).SetCommand()))
 		}

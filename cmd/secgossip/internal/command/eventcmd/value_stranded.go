@@ -38,7 +38,7 @@ func printStrandedValues(e *cli.Env, stranded []*secgossipv1.Value) {
 		if len(v.GetText()) == 0 {
 			command = "secgossip unset " + shell.Quote(term.SafeText(v.GetName()))
 		}
-		e.Warn("new hosts refuse the latest change to {} by {}, because the keeper that signed it was evicted. "+
+		e.Warn("new hosts will reject the latest change to {} by {}, because the keeper that signed it was evicted. "+
 			"If the change is correct, run this while a keeper is alive: {}",
 			term.SafeText(v.GetName()), term.SafeText(v.GetPrincipal()),
 			problem.Here(command))

@@ -69,7 +69,7 @@ func (v *ValueView) hostRows(command verdict.Command) [][]string {
 		case h.state == verdict.Spoiled:
 			return h.describeFailure() + "; not repeated"
 		case h.state == verdict.Retrying:
-			state += "; the next run is active"
+			state += "; a retry is running"
 		case h.state == verdict.TextUnknown:
 			return "unknown; a later event failed or had no payload"
 		case h.state == verdict.Done && h.Value == "":
@@ -80,7 +80,7 @@ func (v *ValueView) hostRows(command verdict.Command) [][]string {
 			state += "; went down after its step"
 		case h.state == verdict.Off && command == verdict.Set:
 			// Only a new value allows this promise. Otherwise the host may have completed the value before an event.
-			state += fmt.Sprintf("; runs %s when it returns", v.Value)
+			state += fmt.Sprintf("; will run %s when it returns", v.Value)
 		case h.state == verdict.TooOld:
 			state += ", ignores values"
 		}

@@ -135,7 +135,7 @@ func awaitAndShow(ctx context.Context, e *cli.Env, s *session.Session, req rpcau
 		return dropHintIf(isExplained, resultError(event.ID, result.states))
 	}
 	return session.SilentNodesError(result.missing,
-		"to see their status, run {}. A host that comes back before the event expires still receives it",
+		"to see their status, run {}. A host that comes back before the event expires will still receive it",
 		problem.Here("secgossip members"))
 }
 

@@ -33,8 +33,8 @@ func (c *revokeCommand) configureCmd(cmd *cobra.Command, complete cobra.Completi
 	c.req = &secgossipv1.RevokeRequest{Verb: cmd.Name()}
 	cmd.Args, cmd.ValidArgsFunction, cmd.RunE = cli.UsageArgs(c.checkArgs), complete, c.run
 	c.e.AddLongTimeout(cmd)
-	cmd.Flags().BoolVar(&c.req.Client, "client", false, "affect only the client of this name")
-	cmd.Flags().BoolVar(&c.isHostOnly, "host", false, "affect only the host of this name")
+	cmd.Flags().BoolVar(&c.req.Client, "client", false, "affect only the client with this name")
+	cmd.Flags().BoolVar(&c.isHostOnly, "host", false, "affect only the host with this name")
 	if c.verb() != secgossip.VerbUnban {
 		cmd.Flags().BoolVar(&c.isRecursive, "with-invited", false,
 			"also evict the hosts and clients that the client invited, directly or indirectly")

@@ -108,7 +108,7 @@ func (c *revokeCommand) revokeName(ctx context.Context, s *session.Session) erro
 		return err
 	}
 	if answer.GetCallerStays() {
-		e.Warn(fmt.Sprintf("client %s stays valid, because you are using it for this command. "+
+		e.Warn(fmt.Sprintf("client %s remains valid, because you are using it for this command. "+
 			"Use another client to evict it",
 			term.SafeText(req.GetName())))
 	}
@@ -134,12 +134,13 @@ func (c *revokeCommand) checkInvited(answer *secgossipv1.RevokeNameResponse) err
 			"find that name with {}, and run {}",
 			problem.Here("secgossip pki list"), problem.Here("secgossip evict client NAME --with-invited"))
 	case isUnknown && c.isRecursive:
-		return problem.New(fmt.Errorf("%s was only closed, because this keeper does not know which hosts used it",
+		return problem.New(fmt.Errorf("%s was closed, but this keeper cannot evict the hosts that used it, "+
+			"because it has no record of them",
 			name), "{}", where)
 	case isUnknown:
-		c.e.Warn("{} was only closed, because this keeper does not know which hosts used it; {}", name, where)
+		c.e.Warn("{} was closed, but this keeper does not know which hosts used it; {}", name, where)
 	case c.isRecursive && len(answer.GetInvited()) > 0 && answer.GetDone().GetCheck() == nil: // an older agent
-		return problem.New(fmt.Errorf("only %s was revoked, and the identities that it invited stay valid: %s",
+		return problem.New(fmt.Errorf("only %s was revoked, and the identities that it invited remain valid: %s",
 			name, term.SafeText(cmp.Or(answer.GetInvitedRefusal(), "see the agent's log for the reason"))),
 			"evict the identities that you do not trust one by one")
 	}
@@ -166,10 +167,10 @@ func warnOfEvictedKeeper(
 		e.Warn("{} was a keeper, and an attacker with its keys can undo this. "+
 			"If it was stolen, run {} with the root key",
 			req.GetName(), problem.Here("secgossip evict {1} --since TIME --via HOST", req.GetName()))
-		e.Warn("if it was only lost or retired, run {} to make the eviction final before you reuse the name. "+
+		e.Warn("if the keeper was only lost or retired, run {} to make the eviction final before you reuse the name. "+
 			"Cancel that command if its plan contains a \"returns\" line",
 			problem.Here("secgossip evict {1} --via HOST", req.GetName()))
-		e.Warn("any other client on that host stays valid, such as \"operator\" on the first keeper. "+
+		e.Warn("any other client on that host remains valid, such as \"operator\" on the first keeper. "+
 			"To evict one, run {}",
 			problem.Here("secgossip evict client NAME"))
 		warnOfStrandedClients(ctx, e, s, req.GetName())
@@ -211,7 +212,7 @@ func showInvited(e *cli.Env, w io.Writer, view revokedView, name string) {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", term.SafeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invitees) > 0 {
-		fmt.Fprint(w, e.Hint("\n{} invited these identities, which stay valid. "+
+		fmt.Fprint(w, e.Hint("\n{} invited these identities, which remain valid. "+
 			"Evict any that you do not trust, or evict them all with {}\n",
 			term.SafeText(name), problem.Here("secgossip evict client {1} --with-invited", term.SafeText(name))))
 		term.WriteTable(w, enrollmentRows(view.Invitees))

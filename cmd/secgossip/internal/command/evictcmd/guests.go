@@ -47,9 +47,9 @@ func (c *revokeCommand) listGuests(ctx context.Context) (guests []string) {
 // warnOfStayingGuests names the guests of the client with the node's name, and the command that evicts them.
 func (c *revokeCommand) warnOfStayingGuests(guests []string) {
 	name := c.req.GetName()
-	subject := "any identities invited by client " + name + " stay valid"
+	subject := "any identities invited by client " + name + " remain valid"
 	if len(guests) > 0 {
-		subject = "these identities invited by client " + name + " stay valid: " + strings.Join(guests, ", ")
+		subject = "these identities invited by client " + name + " remain valid: " + strings.Join(guests, ", ")
 	}
 	c.e.Warn("--with-invited has no effect on a host, so {}. To evict them, run {}", subject,
 		problem.Here("secgossip evict client {1} --with-invited", name))

@@ -46,7 +46,7 @@ func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	}
 	nodes := last.Rotation.Stolen.Nodes
 	names := lists.Convert(nodes, func(node homedir.ListedNode) string { return string(node.Name) })
-	fmt.Fprintf(w, "This rotation completes the recovery from a stolen root key. Only these hosts will stay: %s. "+
+	fmt.Fprintf(w, "This rotation completes the recovery from a stolen root key. Only these hosts will remain: %s. "+
 		"All other hosts and clients will be locked out, and all values and bans will be cleared.\n",
 		strings.Join(names, ", "))
 	fmt.Fprintln(w, keepPlanText)

@@ -60,12 +60,12 @@ func (view revocationListView) show(w io.Writer) {
 	if list == nil {
 		return
 	}
-	fmt.Fprintf(w, "\nTrust list %s revoked all identities from before %s, except for the hosts that stay.\n",
+	fmt.Fprintf(w, "\nTrust list %s revoked all identities from before %s, except for the hosts listed below.\n",
 		term.SafeText(strings.Join(list.IDs, " and ")), list.StartTime.UTC().Format(time.RFC3339))
 	ended := append(
 		lists.Convert(list.EndedNodes, func(name string) string { return "node " + name }),
 		lists.Convert(list.EndedIssuers, func(name string) string { return "issuer " + name })...)
-	fmt.Fprintf(w, "Hosts that stay: %s\n", formatListEntries(list.Nodes, list.UnnamedNodes))
+	fmt.Fprintf(w, "Remaining hosts: %s\n", formatListEntries(list.Nodes, list.UnnamedNodes))
 	fmt.Fprintf(w, "Revoked keys: %s\n", formatListEntries(ended, list.UnnamedKeys))
 }
 
@@ -73,7 +73,7 @@ func (view revocationListView) show(w io.Writer) {
 func formatListEntries(names []string, unnamed uint32) string {
 	words := lists.Convert(names, term.SafeText)
 	if unnamed > 0 {
-		words = append(words, fmt.Sprintf("%d not known by name on this host", unnamed))
+		words = append(words, fmt.Sprintf("%d that this host cannot identify", unnamed))
 	}
 	return cmp.Or(strings.Join(words, ", "), "none")
 }

@@ -31,7 +31,7 @@ func (c *recoveryCommand) checkStolenClient(home homedir.Home, name pki.Name) er
 	}
 	if token.Subject != name {
 		return problem.New(
-			fmt.Errorf("%w: this home's client is %s, not %s", session.ErrUsage, token.Subject, name),
+			fmt.Errorf("%w: you are using client %s, not %s", session.ErrUsage, token.Subject, name),
 			"if the attacker has the root key, specify {} instead, which revokes all clients. Otherwise run {}",
 			token.Subject, problem.Here("secgossip evict client {1}", name))
 	}

@@ -123,11 +123,11 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
 	switch {
 	case len(view.Undecided) > 0:
-		fmt.Fprintf(w, "An evicted host would be let back in, so nothing is signed until you decide. "+
+		fmt.Fprintf(w, "An evicted host would be let back in, so nothing will be signed until you decide. "+
 			"If the attacker evicted it, add --stay %[1]s. If you did, add --without %[1]s.\n",
 			strings.Join(view.Undecided, ","))
 	case view.DryRun && hasNode:
-		fmt.Fprintln(w, "A host that is let back in gets the new gossip key. To keep it out, add --without NAME.")
+		fmt.Fprintln(w, "A host that is let back in will get the new gossip key. To keep it out, add --without NAME.")
 	}
 }
 
@@ -170,7 +170,7 @@ func (view *recoveryView) showValues(w io.Writer) {
 	})
 	if len(later) > 0 {
 		fmt.Fprintln(w, "The trust list clears these values. "+
-			"They may come from the attacker or an evicted client, so do not restore them:")
+			"They may have been set by the attacker or an evicted client, so do not restore them:")
 	}
 	for _, v := range later {
 		fmt.Fprintf(w, "  # %s: %s\n", term.SafeText(v.Name), v.Describe()) // harmless if pasted into a shell

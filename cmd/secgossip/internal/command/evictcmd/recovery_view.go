@@ -118,7 +118,7 @@ func (view *recoveryView) asError() error {
 		missing = nil // the rotation has the later result
 	}
 	err := session.SilentNodesError(missing,
-		"no action needed: these hosts get the trust list as soon as they reach another host. "+
+		"no action needed: these hosts will get the trust list as soon as they reach another host. "+
 			"Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
 		err = errors.Join(problem.New(
@@ -144,22 +144,22 @@ func (view *recoveryView) showPlan(w io.Writer, hasNewRoot bool) {
 	switch {
 	case !view.Correction:
 		fmt.Fprintln(w, "This is a new trust list. "+
-			"It revokes all clients and open invitations, and clears all values and bans.")
+			"It will revoke all clients and open invitations, and clear all values and bans.")
 	case view.ClientsEnded:
-		fmt.Fprintln(w, "This is a correction of the trust list. "+
-			"It revokes one more key, so you must invite all clients again.")
+		fmt.Fprintln(w, "This is a correction to the trust list. "+
+			"It will revoke one more key, so you will have to invite all clients again.")
 	default:
-		fmt.Fprintln(w, "This is a correction of the trust list. Clients invited since the first list stay valid. "+
-			"If there has been another theft, add --again.")
+		fmt.Fprintln(w, "This is a correction to the trust list. Clients invited since the first trust list will "+
+			"remain valid. If there has been another theft, add --again.")
 	}
 	if view.NewKeeper {
-		fmt.Fprintf(w, "No keeper stays, so %s will become a keeper.\n", view.node)
+		fmt.Fprintf(w, "No keeper will remain, so %s will become a keeper.\n", view.node)
 	}
 	if view.isLaptop {
 		fmt.Fprintf(w, "Client %s will get a new key, and a new root key will replace the stolen key.\n", view.Name)
 	}
 	if view.isLaptop && hasNewRoot {
-		fmt.Fprintln(w, "An earlier run already created the new root key. This run continues from there.")
+		fmt.Fprintln(w, "An earlier run already created the new root key. This run will continue from there.")
 	}
 	if view.isRootStolen {
 		fmt.Fprintln(w, thiefHasSSHText)
@@ -224,21 +224,23 @@ func (view *recoveryView) show(w io.Writer, e *cli.Env) {
 }
 
 func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
-	nodes := fmt.Sprintf("%d hosts stay", len(view.KeptNodes))
+	nodes := fmt.Sprintf("%d hosts remain", len(view.KeptNodes))
 	if len(view.KeptNodes) == 1 {
-		nodes = "1 host stays"
+		nodes = "1 host remains"
 	}
 	switch {
 	case view.DryRun && view.ClientsEnded:
 		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would be revoked.\n", view.Name, nodes)
 	case view.DryRun:
-		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients invited since the first list stay valid.\n",
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients invited since the first trust list would remain "+
+			"valid.\n",
 			view.Name, nodes)
 	case view.ClientsEnded:
 		fmt.Fprintf(w, "%s: evicted. %s. All clients were revoked.\n", view.Name, nodes)
 	default:
 		fmt.Fprintf(w,
-			"%s: evicted, and the trust list was corrected. %s. Clients invited since the first list stay valid.\n",
+			"%s: evicted, and the trust list was corrected. %s. "+
+				"Clients invited since the first trust list remain valid.\n",
 			view.Name, nodes)
 	}
 	if view.ClientsEnded && view.isFinished {
@@ -248,7 +250,7 @@ func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
 	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
 		return identity.Name == view.Name
 	}); i >= 0 && !view.isLaptop {
-		fmt.Fprintf(w, "The new %s, known here since %s, stays.\n",
+		fmt.Fprintf(w, "The new host named %s, first seen on %s, remains in the cluster.\n",
 			view.Name, term.FormatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
@@ -256,21 +258,21 @@ func (view *recoveryView) showSummary(w io.Writer, e *cli.Env) {
 	case view.via != "" && view.NewKeeper:
 		fmt.Fprintf(w, "No other keeper is left, so %s is now a keeper.\n", view.node)
 	case view.NewKeeper && view.DryRun:
-		fmt.Fprintf(w, "No keeper stays, so this host, %s, would become a keeper.\n", view.node)
+		fmt.Fprintf(w, "No keeper would remain, so this host, %s, would become a keeper.\n", view.node)
 	case view.NewKeeper:
 		fmt.Fprintf(w, "No other keeper is left, so this host, %s, is now a keeper.\n", view.node)
 	}
 	switch {
 	case view.laptopClient != "" && !view.DryRun && view.isRootStolen && view.ClientsEnded:
-		fmt.Fprintln(w, e.Hint("This home's client, {}, has a new key. "+
+		fmt.Fprintln(w, e.Hint("Your client, {}, has a new key. "+
 			"In your signers files, replace the stolen key with the output of {}.",
 			view.laptopClient, problem.Here("secgossip pki signer")))
 	case view.laptopClient != "" && !view.DryRun:
-		fmt.Fprintf(w, "Issued a new certificate for this home's client, %s, with the root key.\n", view.laptopClient)
+		fmt.Fprintf(w, "Used the root key to issue a new certificate for your client, %s.\n", view.laptopClient)
 	case view.NewClient && view.hadClient:
-		fmt.Fprintln(w, "This host has a new client, operator. The previous client is in client.old.")
+		fmt.Fprintln(w, "This host has a new client, \"operator\". The previous client is in the client.old folder.")
 	case view.NewClient:
-		fmt.Fprintln(w, "This host has a new client, operator.")
+		fmt.Fprintln(w, "This host has a new client, \"operator\".")
 	}
 	keepers := lists.NamesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) {
 		return term.SafeText(identity.Name), identity.Keeper
@@ -324,7 +326,7 @@ func (view *recoveryView) showInvitations(w io.Writer) {
 		}
 	}
 	if len(invitations) > 0 {
-		fmt.Fprintf(w, "Some of these may belong to the attacker. Invite only your own.\n"+
+		fmt.Fprintf(w, "Some of these identities may belong to the attacker. Invite only your own.\n"+
 			"On a host, move the old home out of the way first. A client can enroll again in its current home:\n  %s\n",
 			strings.Join(invitations, "\n  "))
 	}

@@ -39,19 +39,19 @@ func (c *revokeCommand) judgeRevocation(
 		names := lists.Convert(check.GetSurvivors(), func(one *secgossipv1.Enrollment) string {
 			return cluster.KindText(one.GetClient()) + " " + term.SafeText(one.GetName())
 		})
-		return problem.New(fmt.Errorf("these identities stay valid: %s: %s",
+		return problem.New(fmt.Errorf("these identities remain valid: %s: %s",
 			strings.Join(slices.Compact(names), ", "), term.SafeText(check.GetRefusal())),
 			"run the command again against a keeper, or lock out each identity with {}, "+
 				"which works regardless of dates",
 			problem.OnKeeper("secgossip ban NAME"))
 	case c.isRecursive && check.GetIsPartial():
 		return errors.Join(view.asError(), problem.New(
-			fmt.Errorf("invited identities may stay valid, because the enrollment list is incomplete%.0w",
+			fmt.Errorf("invited identities may still be valid, because the enrollment list is incomplete%.0w",
 				session.ErrNotReached),
 			"to revoke all clients, you must sign a trust list: see {}", problem.Here("secgossip help evict")))
 	case (c.isRecursive || isUnknown) && len(check.GetSilent()) > 0:
 		return errors.Join(view.asError(), problem.New(
-			fmt.Errorf("identities may stay valid, because these keepers did not answer: %s%.0w",
+			fmt.Errorf("some identities may still be valid, because these keepers did not answer: %s%.0w",
 				term.SafeText(strings.Join(check.GetSilent(), ", ")), session.ErrNotReached),
 			"run the command again when they are back and upgraded. If a keeper is gone for good, run {}",
 			problem.OnKeeper("secgossip evict {1}", term.SafeText(check.GetSilent()[0]))))
@@ -66,12 +66,12 @@ func (c *revokeCommand) warnOfRemainders(view revokedView) {
 		e.Warn("not checked: {}", gap)
 	}
 	if len(view.SilentKeepers) > 0 {
-		e.Warn("cannot list the hosts and clients that {} invited through {}. `status` shows a warning until this "+
+		e.Warn("cannot list the hosts and clients that {} invited through {}. `status` will show a warning until this "+
 			"keeper has checked them. If the other keeper runs an older version, run the command again later",
 			name, term.SafeText(strings.Join(view.SilentKeepers, ", ")))
 	}
 	if view.check.GetClientStays() && !view.IsUnknown {
-		e.Warn("client {} stays valid. To evict it, run {}", name, problem.Here("secgossip evict client {1}", name))
+		e.Warn("client {} remains valid. To evict it, run {}", name, problem.Here("secgossip evict client {1}", name))
 	}
 	for _, r := range view.Revocations {
 		if r.Name == c.req.GetName() && r.Verb == secgossip.VerbEvict && r.IssuedBefore.Sub(r.IssuedAt) > time.Second {
@@ -96,7 +96,7 @@ func (view *revokedView) listUnchecked() (gaps []string) {
 		gaps = append(gaps, "the latest enrollments on "+term.SafeText(strings.Join(check.GetSilent(), ", ")))
 	}
 	if check.GetIsPartial() {
-		gaps = append(gaps, "the enrollments that were dropped because the list was full")
+		gaps = append(gaps, "the enrollments that were dropped because the enrollment list was full")
 	}
 	if check.GetLacksToken() {
 		gaps = append(gaps, "this token, because only the keeper that issued it can check it")
@@ -116,8 +116,8 @@ func mergeChecks(node, client *secgossipv1.RevocationCheck) *secgossipv1.Revocat
 // asError returns the error for the exit code.
 func (view *revokedView) asError() error {
 	err := session.SilentNodesError(view.MissingNodes,
-		"these hosts find out as soon as they reach another host. Until then, "+
-			"a keeper among them can still issue identities, so close its ports if it is running but cut off")
+		"these hosts will be notified as soon as they reach another host. Until then, "+
+			"any keeper among them can still issue identities, so close its ports if it is running but cut off")
 	if len(view.AcceptedBy) > 0 {
 		err = errors.Join(problem.New(
 			fmt.Errorf("%w: %s", session.ErrIssuerAccepted, term.SafeText(strings.Join(view.AcceptedBy, ", "))),

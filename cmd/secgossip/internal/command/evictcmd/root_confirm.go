@@ -89,7 +89,8 @@ func (r *rootRevocation) awaitRevocation(ctx context.Context, agent homedir.Agen
 }
 
 func (r *rootRevocation) explainUnconfirmed(reason string) error {
-	return problem.New(fmt.Errorf("the result rests on the word of %s: %s%.0w", r.via, reason, session.ErrNotReached),
+	return problem.New(fmt.Errorf("cannot verify the result reported by %s: %s%.0w",
+		r.via, reason, session.ErrNotReached),
 		"when another keeper is reachable, run the command again and select that keeper with --rpc-addr. "+
 			"To see which agents are reachable, run {}", problem.Here("secgossip agents"))
 }

@@ -59,9 +59,9 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 		return err
 	}
 	if clientErr != nil {
-		effect := problem.Do("a client called {} stays valid, if it exists", req.GetName())
+		effect := problem.Do("a client called {} remains valid, if it exists", req.GetName())
 		if r.verb() == secgossip.VerbUnban {
-			effect = problem.Do("client {} stays banned", req.GetName())
+			effect = problem.Do("client {} remains banned", req.GetName())
 		}
 		e.Warn("{}: {}. Call a keeper with {}", effect, term.SafeText(rpc.ErrorText(clientErr)),
 			problem.OnKeeper("secgossip {1} {2} --client", r.verb(), req.GetName()))
@@ -72,7 +72,7 @@ func (r *rootRevocation) sendSigned(ctx context.Context, s *session.Session) err
 	}
 	invitedErr := r.checkInvited(client)
 	if r.isRecursive && clientErr != nil {
-		invitedErr = problem.New(fmt.Errorf("the identities that %s invited stay valid", req.GetName()),
+		invitedErr = problem.New(fmt.Errorf("the identities that %s invited remain valid", req.GetName()),
 			"call a keeper with {}",
 			problem.OnKeeper("secgossip {1} client {2} --with-invited", r.verb(), req.GetName()))
 	}
@@ -86,7 +86,8 @@ func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) e
 		isPlanned := func(line rootplan.Line) bool { return line.Kind != "client" && line.Name == one.GetName() }
 		if r.isTarget(one.GetKeeper()) && !one.GetClient() && !slices.ContainsFunc(r.plan, isPlanned) {
 			return problem.New(
-				fmt.Errorf("this would cancel the revocation of %q by %s, because it is missing from the records",
+				fmt.Errorf("this would cancel the revocation of %q by %s, "+
+					"because that revocation is missing from the records",
 					one.GetName(), r.req.GetName()),
 				"nothing was revoked; run {} without the root key, "+
 					"or use --via with a host whose records are up to date. After a theft, use --since",

@@ -49,7 +49,8 @@ func (c *revokeCommand) revokeByRoot(ctx context.Context) error {
 	isRefused := errors.Is(err, secgossip.ErrRevoke)
 	switch {
 	case isRefused && c.via == "" && home.HasClientAlone():
-		return problem.New(err, "this home has no cluster records, so specify one of the cluster's hosts with --via")
+		return problem.New(err, "specify one of the cluster's hosts with --via, "+
+			"because a client does not store the cluster's records")
 	case isRefused && c.verb() == secgossip.VerbUnban && !c.isHostOnly:
 		return e.CallAgent(ctx, c.revokeName) // the node has no ban, but the client may have a ban
 	case err != nil:
@@ -109,7 +110,7 @@ func (r *rootRevocation) signPlan(
 ) error {
 	for _, line := range r.plan {
 		if line.Action == rootplan.Returns {
-			r.e.Warn("this plan lets keeper {} back in, because it was {} that revoked it. To keep it out, stop "+
+			r.e.Warn("this plan will let keeper {} back in, because it was revoked by {}. To keep it out, stop "+
 				"before you enter the passphrase, and run {}. If you just did that, try this command again in a minute",
 				term.SafeText(line.Name), r.req.GetName(),
 				problem.Here("secgossip {1} {2}", r.verb(), r.req.GetName()))

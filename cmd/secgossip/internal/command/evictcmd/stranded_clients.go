@@ -29,7 +29,8 @@ func warnOfStrandedClients(ctx context.Context, e *cli.Env, s *session.Session, 
 	fix := problem.Do("For each one, run {} and then {}", problem.Here("secgossip evict client NAME"),
 		problem.Here("secgossip invite client NAME --grant GRANT"))
 	if len(names) == 0 {
-		e.Warn("a client of {} needs a new invitation if it has neither fired an event nor called another keeper",
+		e.Warn("any client issued by {} will need a new invitation if it has neither fired an event nor called "+
+			"another keeper",
 			term.SafeText(keeper))
 		return
 	}

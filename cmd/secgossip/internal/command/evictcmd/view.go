@@ -84,7 +84,7 @@ func warnOfStoppedMembers(ctx context.Context, e *cli.Env, s *session.Session, v
 			m.GetState() == string(secgossip.StateAway) && !slices.Contains(view.ConfirmedNodes, m.GetName())
 	})
 	if len(stopped) > 0 {
-		e.Warn("these agents are stopped, and will find out as soon as they reach another host: " +
+		e.Warn("these agents are stopped, and will be notified as soon as they reach another host: " +
 			strings.Join(stopped, ", "))
 	}
 }
@@ -125,7 +125,7 @@ func (view *revokedView) describeState(req *secgossipv1.RevokeRequest) string {
 	case len(view.Survivors) > 0:
 		return "only partly " + pastTense(verb)
 	case verb == secgossip.VerbEvict && slices.ContainsFunc(view.Revocations, isBan):
-		return "stays banned"
+		return "remains banned"
 	case verb == secgossip.VerbEvict && view.IsUnknown:
 		return "unknown name, but the revocation is stored"
 	}

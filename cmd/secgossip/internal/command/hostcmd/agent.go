@@ -151,7 +151,8 @@ func warnOfBackupCopies(e *cli.Env, files *settings.Files) {
 	}
 }
 
-const intervalWithoutEffect = "rotate-every has no effect here, because only keepers rotate the key; set it on them"
+const intervalWithoutEffect = "`rotate-every` has no effect here, because only keepers rotate the key; set it on " +
+	"the keepers"
 
 // warnOfKeeperSettings warns of a setting that only a keeper uses. It is no mistake, because hosts may share settings.
 func warnOfKeeperSettings(e *cli.Env, home homedir.Home, values settings.Values) {
@@ -191,8 +192,8 @@ func runAgent(e *cli.Env, home homedir.Home, all settings.Settings, source agent
 // undoInterruptedApply restores the files of a home before the agent reads them.
 func undoInterruptedApply(e *cli.Env, home homedir.Home) {
 	if isUndone, err := site.Recover(home); err != nil {
-		e.Warn("cannot roll back an interrupted apply: {}", term.SafeText(err.Error()))
+		e.Warn("cannot roll back an interrupted `apply`: {}", term.SafeText(err.Error()))
 	} else if isUndone {
-		e.Warn("rolled back an interrupted apply; run that command again")
+		e.Warn("rolled back an interrupted `apply`; run that command again")
 	}
 }

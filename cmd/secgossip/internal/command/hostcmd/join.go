@@ -34,7 +34,7 @@ func NewJoinCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "join ADDRESS...",
 		Short: "Join the cluster through other hosts",
-		Example: `  # Contact two hosts of the cluster
+		Example: `  # Contact two hosts in the cluster
   secgossip join 203.0.113.7 203.0.113.8:7946`,
 		Args: cli.UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -46,7 +46,7 @@ func NewLeaveCmd(e *cli.Env) *cobra.Command {
 				}
 				return cmp.Or(e.PrintJSON(map[string]bool{"leaving": true}),
 					session.SilentNodesError(unreached,
-						"the agent stopped, but other hosts see it as failed. "+
+						"the agent stopped, but other hosts will see it as failed. "+
 							"Run {} on a machine with client credentials",
 						problem.OnOther("secgossip force-leave NODE")))
 			})

@@ -134,7 +134,7 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		if hasProgress && isLate {
 			return problem.New(fmt.Errorf("%w: the rotation did not finish within %s",
 				session.ErrNotReached, e.Timeout),
-				"the rotation continues in the background. To see which key each host uses, run {}",
+				"the rotation will continue in the background. To see which key each host uses, run {}",
 				problem.Here("secgossip keys status"))
 		}
 		if err != nil {
@@ -174,7 +174,7 @@ func rotateEpoch(ctx context.Context, e *cli.Env, s *session.Session, req *secgo
 		term.WriteTable(w, rows)
 	})
 	return cmp.Or(err, session.SilentNodesError(view.MissingNodes,
-		"a host that is down fetches the key when it comes back. If a host is alive, run {} to see why it is behind",
+		"a host that is down will fetch the key when it comes back. If a host is alive, run {} to see why it is behind",
 		problem.Here("secgossip status")))
 }
 
@@ -201,7 +201,8 @@ func describeKeyChange(e *cli.Env, w io.Writer, v summaryView, step secgossipv1.
 	case v.IsRemoved:
 		fmt.Fprintf(w, "%s is in use on %s. They have dropped the old key.\n", key, hosts)
 	default:
-		fmt.Fprintf(w, "%s is in use on %s. Hosts that are not done may still accept the old key.\n", key, hosts)
+		fmt.Fprintf(w, "%s is in use on %s. Hosts that have not finished the rotation may still accept the old key.\n",
+			key, hosts)
 	}
 }
 

@@ -66,7 +66,7 @@ func describeUnlock(w io.Writer, to homedir.Unlock) {
 		setting, file = "unlock-identity-file", to.IdentityFile
 	}
 	if !to.Set() {
-		fmt.Fprintln(w, "The agent finds this key automatically, "+
+		fmt.Fprintln(w, "The agent will find this key automatically, "+
 			"so remove unlock-passphrase-file and unlock-identity-file from config.yaml.")
 		return
 	}

@@ -101,13 +101,13 @@ func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 	}
 	switch {
 	case v.Keeper == "":
-		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
+		fmt.Fprintln(w, "No live keeper: keys will not be rotated until a keeper is back.")
 	case v.IsKeeper:
 		fmt.Fprintf(w, "This keeper, %s, rotates the key every %s. "+
 			"If keepers have different intervals, the shortest applies.\n",
 			term.SafeText(v.Node), scalar.FormatDuration(time.Duration(v.RotateEveryS)*time.Second))
 	case v.Node != "":
-		fmt.Fprintf(w, "%s is not a keeper, so its rotate-every setting has no effect. "+
+		fmt.Fprintf(w, "%s is not a keeper, so its `rotate-every` setting has no effect. "+
 			"To see the interval, ask a keeper such as %s.\n",
 			term.SafeText(v.Node), term.SafeText(v.Keeper))
 	default:

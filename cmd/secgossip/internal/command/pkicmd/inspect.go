@@ -26,7 +26,7 @@ import (
 func newInspectCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Show the content of a certificate, credential or token",
+		Short: "Show the contents of a certificate, credential or token",
 		Example: `  # Show the certificate in this host's home
   secgossip pki inspect /etc/secgossip/node/node.crt`,
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),

@@ -82,7 +82,7 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 			if out == StdoutPath {
 				if holder != "" {
 					e.Warn(fmt.Sprintf("the name %s is already in use by %s. "+
-						"Using the new identity on another host will lock out the existing one",
+						"Using the new identity on another host will lock out the existing host",
 						order.Name, term.SafeText(holder)))
 				}
 				return pipeNode(ctx, e, home, args[0], first, issue)
@@ -93,7 +93,7 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 			e.RecordChange("the identity for host %s was created in %s", order.Name, out)
 			if holder != "" {
 				fmt.Fprintf(e.Stderr, "secgossip: warning: the name %s is already in use by %s.\n"+
-					"  Using the new identity on another host will lock out the existing one. "+
+					"  Using the new identity on another host will lock out the existing host. "+
 					"To renew the existing host's certificate, replace node/ in its home with %s/node.\n",
 					order.Name, term.SafeText(holder), term.SafeText(out))
 			}
@@ -122,7 +122,7 @@ func newIssueNodeCmd(e *cli.Env) *cobra.Command {
 
 // WarnOfFormerIssuer warns that new keys for a keeper do not end its former issuing key.
 func WarnOfFormerIssuer(e *cli.Env, keeper pki.Name) {
-	e.Warn("the previous issuing key for {} stays valid unless that keeper was evicted. If someone may have a copy, "+
+	e.Warn("the previous issuing key for {} remains valid unless that keeper was evicted. If someone may have a copy, "+
 		"run {} before you issue the new keys, or {} afterwards",
 		keeper, problem.OnKeeper("secgossip evict {1}", keeper), problem.OnRoot("secgossip pki rotate"))
 }

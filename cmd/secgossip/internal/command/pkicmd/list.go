@@ -130,7 +130,8 @@ func (view *identitiesView) addEnrollments(ctx context.Context, s *session.Sessi
 		return "these keepers did not answer: " + term.SafeText(strings.Join(view.SilentKeepers, ", "))
 	}
 	if answer.GetIsPartial() {
-		return "the keepers' list reached its size limit, so the identities that expire soonest are missing"
+		return "the keepers' enrollment list has reached its size limit, " +
+			"so the identities that expire soonest are missing"
 	}
 	if evicted := answer.GetEvictedKeepers(); len(evicted) > 0 {
 		return "it may be missing the newest clients issued by these evicted keepers: " +

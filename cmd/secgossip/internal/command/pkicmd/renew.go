@@ -55,7 +55,7 @@ func newRenewCmd(e *cli.Env) *cobra.Command {
 	pkiflag.AddUnlockFlags(cmd, &unlock)
 	root.AddFlags(cmd, "read the root key's passphrase from `FILE`, - for stdin")
 	cmd.Flags().StringVar(&destination, "via", "",
-		"renew this home's client, using the cluster's records on `HOST`")
+		"renew the client in --home, using the cluster's records on `HOST`")
 	cmd.Flags().BoolVar(&hasNewKey, "new-key", false, pkiflag.NewKeyUsage)
 	return cmd
 }

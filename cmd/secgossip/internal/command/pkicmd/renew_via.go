@@ -38,7 +38,7 @@ func renewVia(
 	}
 	e.RecordChange("client %s was renewed", former.Subject)
 	if hasNewKey {
-		e.Warn("this does not revoke the previous key. If it was stolen, run {}",
+		e.Warn("renewing does not revoke the previous key. If it was stolen, run {}",
 			problem.Here("secgossip evict client {1} --since TIME --via HOST", former.Subject))
 	}
 	return e.CallWith(ctx, e.ConnectToAnyAgent, func(ctx context.Context, s *session.Session) error {
@@ -48,7 +48,7 @@ func renewVia(
 		}
 		until, _ := homedir.ClientExpiry(s.Operator, time.Now())
 		return e.PrintResult(map[string]time.Time{"until": until}, func(w io.Writer) {
-			fmt.Fprintf(w, "Renewed client %q until %s. It renews automatically while in use.\n",
+			fmt.Fprintf(w, "Renewed client %q until %s. It will renew automatically while in use.\n",
 				former.Subject, term.FormatDate(until))
 		})
 	})

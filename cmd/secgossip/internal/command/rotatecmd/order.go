@@ -48,7 +48,7 @@ func (r *rootRotation) checkOrder(home homedir.Home, order homedir.ReplaceRootOp
 	}
 	if _, err := os.Stat(r.newPassphrase.FileToCreate); r.newPassphrase.FileToCreate != "" && err != nil {
 		return problem.New(
-			fmt.Errorf("%w: the root key was already replaced, "+
+			fmt.Errorf("%w: the root key has already been replaced, "+
 				"so this command would not create a key for the passphrase file %q",
 				session.ErrUsage, r.newPassphrase.FileToCreate),
 			"nothing was changed; to create another root key, add --again")

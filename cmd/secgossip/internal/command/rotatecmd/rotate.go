@@ -159,6 +159,7 @@ func (r *rootRotation) spreadRootKey(
 		return newroot.NewView(next.Trust, members, missing), rootkey.NewFollowersError(missing)
 	}
 	return newroot.NewView(next.Trust, members, missing), session.SilentNodesError(missing,
-		"both root keys are trusted for now. Run the command again when these hosts are back, or skip them with "+
-			"--without NAME. An ordinary host catches up later, but a skipped keeper needs its issuing key renewed")
+		"both root keys are trusted for now. Run the command again when these hosts are back, "+
+			"or skip them with --without NAME. An ordinary host will catch up later, "+
+			"but a skipped keeper will need its issuing key renewed")
 }

@@ -54,7 +54,7 @@ func (r *rootRotation) executeLastList(
 	}
 	defer last.Close()
 	if evicted := last.RemoveEvicted(); len(evicted) > 0 {
-		r.e.Warn("these hosts were evicted after the trust list was signed, and stay locked out: {}",
+		r.e.Warn("these hosts were evicted after the trust list was signed, and will remain locked out: {}",
 			strings.Join(evicted, ", "))
 		r.e.Warn("if the attacker evicted one of them, press Ctrl-C, and add --stay NAME to {}", eviction)
 	}

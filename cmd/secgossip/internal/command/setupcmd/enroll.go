@@ -165,7 +165,7 @@ func printClientRights(e *cli.Env, home homedir.Home, cluster pki.Name) error {
 	result := map[string]string{
 		"client": string(token.Subject), "home": string(home), "until": token.NotAfter.Format(time.RFC3339),
 	}
-	limit := "It renews automatically while in use. If unused, it expires on " + term.FormatDate(token.NotAfter)
+	limit := "It will renew automatically while in use. If unused, it will expire on " + term.FormatDate(token.NotAfter)
 	if token.IsFinal() {
 		limit = "It expires on " + term.FormatDate(token.NotAfter) + " and will not be renewed"
 	}
@@ -259,7 +259,7 @@ func enrollHome(ctx context.Context, e *cli.Env, home homedir.Home, invitation e
 				}
 				if admitted.RPCAddr == cli.DefaultRPC {
 					e.Warn("the keeper's agent only accepts local connections. If you are on another machine, "+
-						"set `rpc-addr: :7373` on {}, and put {} in the file client/rpc-addr in this home", got.Keeper,
+						"set `rpc-addr: :7373` on {}, and put {} in the file client/rpc-addr under --home", got.Keeper,
 						net.JoinHostPort(invitation.Addresses[0].Addr().String(), "7373"))
 				}
 				return nil

@@ -128,7 +128,7 @@ func describeKeeperAccess(w io.Writer, home homedir.Home, got homedir.Installati
 		fmt.Fprintf(w, "Remote clients can connect to this keeper if the firewall allows TCP port %d.\n", listen.Port())
 	}
 	if got.HasNewClient {
-		fmt.Fprintf(w, "Commands on this host use the new client %s.\n", got.Name)
+		fmt.Fprintf(w, "Commands on this host will use the new client %s.\n", got.Name)
 	} else if !home.HasAdminClient(time.Now()) {
 		fmt.Fprintf(w, "This host has no valid client with the admin grant. To run invite or evict here, create one, "+
 			"then select it with --home:\n"+

@@ -67,13 +67,13 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 			if isKind && (len(grants) > 0 || order.isRepeat) {
 				client, args = true, args[1:]
 			} else if isKind {
-				e.Warn("this also invites a host named \"client\". To invite a client instead, " +
+				e.Warn("this will also invite a host named \"client\". To invite a client instead, " +
 					"list its permissions with --grant")
 				if err := confirmHosts(cmd.Context(), e, args); err != nil {
 					return err
 				}
 			} else if len(args) > 1 && (args[0] == "node" || args[0] == "keeper") {
-				e.Warn("this also invites a host named \"{}\". To invite one host, pass only its name. "+
+				e.Warn("this will also invite a host named \"{}\". To invite one host, pass only its name. "+
 					"To set up a keeper, add --role keeper and --via", args[0])
 			}
 			if order.isRepeat && (!client || len(grants) == 0) {
@@ -174,8 +174,8 @@ func printInvitations(ctx context.Context, e *cli.Env, order invitationOrder, na
 		return refused.asError()
 	}
 	if slices.ContainsFunc(views, func(view invitationView) bool { return view.canWiden }) {
-		e.Warn("this keeper runs an older version, so the client also regains the grants from its revoked and " +
-			"narrowed tokens. Without --life, its time limit is removed too. To prevent this, " +
+		e.Warn("this keeper runs an older version, so the client will also regain the grants from its revoked and " +
+			"narrowed tokens. Without --life, its time limit will be removed too. To prevent this, " +
 			"upgrade the keeper and invite the client again")
 	}
 	for _, view := range views {

@@ -116,11 +116,12 @@ func restoreHome(ctx context.Context, e *cli.Env, home homedir.Home, order homed
 			own.writeSettings(w)
 			missing.writeComparison(w)
 			fmt.Fprint(w, e.Hint("The backup does not include later evictions and bans. "+
-				"The agent gets them from the first host it reaches.\nIf no other host is left, start the agent, "+
+				"The agent will get them from the first host it reaches.\nIf no other host is left, start the agent, "+
 				"then evict those hosts and clients again with {}.\n", problem.Here("secgossip evict NAME")))
 			if home.HasIssuer() {
-				fmt.Fprint(w, e.Hint("Clients created after the backup stay valid, "+
-					"but {} only shows them if another keeper recorded them.\n", problem.Here("secgossip pki list")))
+				fmt.Fprint(w, e.Hint("Clients created after the backup remain valid, "+
+					"but {} will only show them if another keeper recorded them.\n",
+					problem.Here("secgossip pki list")))
 			}
 			fmt.Fprint(w, new(startup.AgentSetup).StartText(home))
 		}

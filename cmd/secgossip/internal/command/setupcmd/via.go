@@ -131,7 +131,7 @@ func inviteVia(ctx context.Context, e *cli.Env, flags *viaFlags, order invitatio
 		}
 		wasMember := laptop.Membership.Node == name
 		if wasMember && order.Life != 0 {
-			e.Warn("{} is already enrolled, so it keeps its original --life. To change that, remove the host first",
+			e.Warn("{} is already enrolled, so it will keep its original --life. To change that, remove the host first",
 				name)
 		}
 		warnOfUncorrectedAddress(e, laptop, setup)

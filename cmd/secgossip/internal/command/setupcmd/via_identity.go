@@ -39,7 +39,7 @@ func checkExistingIdentity(ctx context.Context, e *cli.Env, laptop via.Laptop, s
 			return laptop.NewEvictedError()
 		case !slices.Contains(answers, nil): // the host may replace the last keeper
 			e.Warn("cannot check whether {} was evicted, because no agent answered. If it was, "+
-				"promoting it to keeper lets it back into the cluster", setup.Node)
+				"promoting it to keeper will let it back into the cluster", setup.Node)
 			return nil
 		}
 	}

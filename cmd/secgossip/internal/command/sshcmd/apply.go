@@ -74,7 +74,7 @@ func NewApplyCmd(e *cli.Env) *cobra.Command {
 	f.BoolVar(&order.IsDryRun, "dry-run", false, "only check the files and print the differences")
 	f.IntVar(&choice.parallel, "parallel", 1, "work on up to `N` hosts at once, without login prompts")
 	f.BoolVar(&order.Prune, "prune", false,
-		"remove files that apply copied earlier and that are no longer in your folders")
+		"remove files that this command copied earlier and that are no longer in your folders")
 	return cmd
 }
 

@@ -71,7 +71,8 @@ func (r roster) chooseLogin(h site.Host, timeout time.Duration) (via.Login, erro
 	}
 	lacksKey := h.Key == "" && slices.Contains(r.evictedNames, m.Name)
 	if lacksKey || !strings.HasPrefix(m.PrincipalKey, h.Key) {
-		return via.Login{}, problem.New(errors.New("its line may refer to a previous host with the same name"),
+		return via.Login{}, problem.New(errors.New("its line in the host list may refer to a previous host with the "+
+			"same name"),
 			"check that the ssh login points to the current host at {}, then start the line with {}",
 			term.SafeText(m.Addr), formatNameWithKey(m))
 	}

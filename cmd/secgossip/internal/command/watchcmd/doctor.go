@@ -119,7 +119,7 @@ func checkHomeAccess(e *cli.Env, at homedir.Home) error {
 			"run this as root: {}",
 			problem.Here("sudo secgossip --home {1} doctor", string(at)))
 	case errors.Is(err, homedir.ErrMissing) && !at.HasClientAlone() && e.HasInstalledHomeOnly(at):
-		return problem.New(fmt.Errorf("%w: this user has no home, and the agent on this host uses %s",
+		return problem.New(fmt.Errorf("%w: this user has no secgossip home, and the agent on this host uses %s",
 			session.ErrForbidden, homedir.InstalledHome),
 			"run this as root: {}", problem.Here("sudo secgossip doctor"))
 	}

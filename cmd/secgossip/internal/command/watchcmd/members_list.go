@@ -24,7 +24,7 @@ type hostListFlags struct {
 func (f *hostListFlags) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. "+
 		"Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
-	flags.StringVar(&f.head, "head", "", "print `TEXT` before the lines of --line")
+	flags.StringVar(&f.head, "head", "", "print `TEXT` before the --line output")
 	flags.StringVar(&f.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
 	flags.StringVar(&f.command, "then", "",
 		"run `COMMAND` after FILE has changed, and restore FILE if the command fails")

@@ -24,7 +24,7 @@ import (
 func NewTopCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top",
-		Short: "Watch hosts, the key and events on one screen",
+		Short: "Watch hosts, the gossip key and events on one screen",
 		Example: `  # Watch the cluster until you press q
   secgossip top`,
 		RunE: withSocketSession(e, func(cmd *cobra.Command, s *session.Session) error {
