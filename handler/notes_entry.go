@@ -45,7 +45,7 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 		notes = append(notes, "to allow this, save the following as a new .yaml file in config.d: "+entry)
 	}
 	if slices.ContainsFunc(paths, func(path string) bool { return findExistingPart(path) != path }) {
-		notes = append(notes, "a writable path must exist, so create it first and give it to the handler's user, "+
+		notes = append(notes, "a writable path must exist, so create it first and make the handler's user its owner, "+
 			"or list its parent folder instead")
 	}
 	return notes

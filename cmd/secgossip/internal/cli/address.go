@@ -52,9 +52,9 @@ func (e *Env) AgentAddress(home homedir.Home, namedAddr, inHome string) (addr, f
 	case namedAddr != "":
 		addr = namedAddr
 	case inHome != "" && inHome != DefaultRPC:
-		addr, from = inHome, "the home's client/rpc-addr"
+		addr, from = inHome, "client/rpc-addr in the home folder"
 	case inSettings() != "":
-		addr, from = inSettings(), "the home's config.yaml"
+		addr, from = inSettings(), "config.yaml in the home folder"
 	case serfAddr != "":
 		addr, from = serfAddr, SerfAddrVariable
 	}

@@ -19,7 +19,7 @@ func (e *Env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	end, _ := homedir.ClientExpiry(c, now)
 	advice := "It cannot be renewed. To replace it"
 	if isRenewable {
-		advice = "Using it renews its folder, but not stored copies such as CI secrets. To replace a copy"
+		advice = "It is renewed when you use it, but stored copies such as CI secrets are not. To replace a copy"
 	}
 	left := term.FormatRemaining(end.Sub(now).Truncate(time.Second))
 	e.Warn("client {} expires in {}, at {}. {}, run {} on the laptop or a keeper",

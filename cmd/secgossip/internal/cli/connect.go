@@ -103,7 +103,7 @@ func (e *Env) ConnectWithSocket() (*session.Session, error) {
 		if wrong != nil {
 			return nil, err
 		}
-		e.Warn("cannot use this home's client: " + rpc.ErrorText(err))
+		e.Warn("cannot use the client in the home folder: " + rpc.ErrorText(err))
 	}
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):
@@ -116,7 +116,7 @@ func (e *Env) ConnectWithSocket() (*session.Session, error) {
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
 		return nil, problem.New(fmt.Errorf(
-			"%w: without a client, only root and the group set in local-group can call the local agent",
+			"%w: without a client, only root and the group set in `local-group` can call the local agent",
 			session.ErrForbidden),
 			"run the command as root. Alternatively, set local-group in the agent's settings to one of your "+
 				"groups, and restart the agent. That group needs access to the agent's state directory")

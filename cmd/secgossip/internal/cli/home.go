@@ -106,7 +106,7 @@ func (e *Env) NodeObstacle() error { return e.obstacle }
 func (e *Env) ExplainMissingClient(home homedir.Home, err error) error {
 	if info, statErr := os.Stat(string(home)); statErr == nil && !info.IsDir() {
 		return problem.New(fmt.Errorf("%q is a file, but the home must be a folder", home),
-			"unpack the file into a folder, then use --home client. For a packed CI secret, run {}. "+
+			"unpack the file into a folder, then use --home ./client. For a packed CI secret, run {}. "+
 				"For an invitation or the output of pki issue, run {}",
 			problem.Here("mkdir -m 700 client && base64 -d < {1} | tar -C client -xzo", home),
 			problem.OnOther("secgossip --home client enroll < {1}", home))

@@ -27,7 +27,7 @@ func (p *RunPrinter) printHost(host HostRun, runs []*secgossipv1.RunOutput, isLa
 		case !isAwaited(run):
 			if isLast && host.MayBeActive() && run.GetActive() && !slices.ContainsFunc(runs, isAwaited) {
 				p.printNote(node, fmt.Sprintf("the handler is still busy with %s, which started at %s. To let a "+
-					"newer value or event interrupt a run, set cancel: yes",
+					"newer value or event interrupt a run, set `cancel: yes`",
 					term.ShortenText(string(run.GetText())), run.GetBegin().AsTime().Format(time.RFC3339)))
 			}
 		case run.GetHidden():

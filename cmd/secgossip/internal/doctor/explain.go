@@ -86,7 +86,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 }
 
 func setClockHint(*host) problem.Fix {
-	return problem.Do("synchronize the clock with {}. The agent waits until the clock is correct",
+	return problem.Do("synchronize the clock with {}. The agent will wait until the clock is correct",
 		problem.Here("timedatectl set-ntp true"))
 }
 
@@ -163,7 +163,7 @@ func (h *host) bindAddressHint() problem.Fix {
 }
 
 func (h *host) editSettingsHint() problem.Fix {
-	return problem.Do("correct it in {1}, and check the result with {}",
+	return problem.Do("correct the setting in {1}, and check the result with {}",
 		problem.Here("secgossip --home {2} agent --check")).With(h.faultyFile, h.homeDir)
 }
 

@@ -93,7 +93,7 @@ func (h Host) updateProgram(
 	case before.localHash != "" && !p.hasProgram(before.localHash):
 		return Result{}, problem.New(
 			errors.New("/usr/local/bin/secgossip differs from the packaged binary and would override it"),
-			"nothing was changed there; remove that file and run the command again")
+			"nothing was changed on that host; remove that file and run the command again")
 	case isInstalled && (before.state == "" || p.hasProgram(before.runningHash) && !before.hasJob):
 		if before.state != stateManual { // a repeated line must not pass an agent that has failed the check
 			err = h.awaitAgent(ctx, p, facts{state: before.state}, startTimeout+timeout)
@@ -104,7 +104,7 @@ func (h Host) updateProgram(
 	case compareVersions(before.version, p.version) > 0 && !canDowngrade:
 		return Result{}, problem.New(
 			fmt.Errorf("the host has version %.64q, which is newer than %s", before.version, p.version),
-			"nothing was changed there; to downgrade, specify the file {} instead of its folder", p.path)
+			"nothing was changed on that host; to downgrade, specify the file {} instead of its folder", p.path)
 	case compareVersions(result.From, p.version) > 0:
 		result.Outcome = Downgraded
 	}

@@ -98,7 +98,7 @@ func (p Packages) choose(host facts) (packageFile, error) {
 	return packageFile{}, problem.New(
 		fmt.Errorf("cannot find the package that the host needs: version %s for %.40q, in %.40s format",
 			p.files[0].version, architecture, strings.Join(forms, " or ")),
-		"nothing was changed there; specify that package or a folder that contains it. "+
+		"nothing was changed on that host; specify that package or a folder that contains it. "+
 			"An existing installation keeps its package format")
 }
 

@@ -43,15 +43,15 @@ func (f facts) checkIdentity(want Identity) error {
 		return nil
 	case f.identity.Node == "":
 		return problem.New(fmt.Errorf("%w: the host is not in a cluster", session.ErrUsage),
-			"nothing was changed there; check the ssh login. To install on a new host, run {}",
+			"nothing was changed on that host; check the ssh login. To install on a new host, run {}",
 			problem.Here("secgossip install PACKAGES --via HOST"))
 	case f.identity.Cluster != want.Cluster:
 		return problem.New(fmt.Errorf("%w: the host belongs to another cluster", session.ErrUsage),
-			"nothing was changed there; check the ssh login, and that --home points to the right cluster")
+			"nothing was changed on that host; check the ssh login, and that --home points to the right cluster")
 	case f.identity.Node != want.Node:
 		return problem.New(
 			fmt.Errorf("%w: the host is enrolled as %.64q, not %s", session.ErrUsage, f.identity.Node, want.Node),
-			"nothing was changed there; check the host name and the ssh login")
+			"nothing was changed on that host; check the host name and the ssh login")
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (f facts) checkRestart() error {
 		return nil
 	}
 	return problem.New(errors.New("installing would restart the agent, but its settings contain an error"),
-		"nothing was changed there. The agent reports {}. Correct that file and run the command again. "+
+		"nothing was changed on that host. The agent reports {}. Correct that file and run the command again. "+
 			"To install without starting the agent, first run {} on that host",
 		fmt.Sprintf("%.500q", f.startObstacle), problem.OnOther("systemctl stop secgossip"))
 }
@@ -73,27 +73,27 @@ func (f facts) checkCanInstall(p packageFile) error {
 	switch {
 	case f.isHeld:
 		return problem.New(fmt.Errorf("%w, because secgossip is on hold", ErrPolicy),
-			"nothing was changed there; to allow the change, run {} on that host",
+			"nothing was changed on that host; to release the hold, run {} there",
 			problem.OnOther("apt-mark unhold secgossip"))
 	case p.form == "tar" && f.isLocalReadOnly:
-		return problem.New(errors.New("/usr/local is read-only"), "nothing was changed there; "+useImage)
+		return problem.New(errors.New("/usr/local is read-only"), "nothing was changed on that host; "+useImage)
 	case p.form == "tar" || !f.isUsrReadOnly:
 		return nil
 	}
 	err := errors.New("/usr is read-only")
 	if f.form != "" || f.isLocalReadOnly {
-		return problem.New(err, "nothing was changed there; make /usr writable, or "+useImage)
+		return problem.New(err, "nothing was changed on that host; make /usr writable, or "+useImage)
 	}
-	return problem.New(err, "nothing was changed there; {}, or "+useImage, p.suggestArchive())
+	return problem.New(err, "nothing was changed on that host; {}, or "+useImage, p.suggestArchive())
 }
 
 // newSignatureError returns the error for a host whose rpm has refused the unsigned package.
 func (f facts) newSignatureError(p packageFile) error {
 	err := fmt.Errorf("%w, because rpm requires a signature", ErrPolicy)
 	if f.form == "" {
-		return problem.New(err, "nothing was changed there; {}", p.suggestArchive())
+		return problem.New(err, "nothing was changed on that host; {}", p.suggestArchive())
 	}
-	return problem.New(err, "nothing was changed there; to make an exception, run {}, and then {} on that host",
+	return problem.New(err, "nothing was changed on that host; to make an exception, run {}, and then {} on the host",
 		problem.Here("scp {1} HOST:", p.path),
 		problem.OnOther("sudo rpm --upgrade --force --nosignature {1}", filepath.Base(p.path)))
 }

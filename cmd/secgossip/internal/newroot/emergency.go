@@ -82,6 +82,6 @@ func WarnOfEmergencyBackup(e *cli.Env) {
 // ShowEndOfEmergency prints the steps that only make sense after the last trust list.
 func ShowEndOfEmergency(e *cli.Env, w io.Writer) {
 	fmt.Fprintln(w, e.Hint("The stolen root key is retired. Now invite your clients again, with {}. "+
-		"Then restore the values and bans listed in each run's plan.",
+		"Then restore the values and bans listed in the plan from each eviction attempt.",
 		problem.Here("secgossip invite client NAME --grant GRANT")))
 }

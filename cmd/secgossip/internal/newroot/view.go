@@ -75,7 +75,7 @@ func DescribeStage(stage rootkey.Stage) string {
 	case rootkey.BothTrusted:
 		return "both root keys are trusted for now. To continue, run the command again"
 	case rootkey.Replaced:
-		return "the root key was replaced, and the hosts will find out automatically"
+		return "the root key was replaced, and the hosts will learn of the change automatically"
 	}
 	return "nothing was changed"
 }

@@ -83,4 +83,4 @@ func WithRoot(
 }
 
 // NewKeyUsage is the help of --new-key.
-const NewKeyUsage = "with --via, give this home's client a new key, for example if a laptop was stolen"
+const NewKeyUsage = "with --via, create a new key for the client in --home, for example if a laptop was stolen"

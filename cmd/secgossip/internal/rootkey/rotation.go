@@ -181,7 +181,7 @@ func (r *Rotation) CheckSkippedNodes(members []Member) error {
 
 // WarnOfContinuation reports that the command uses the new root key of an earlier command.
 func (r *Rotation) WarnOfContinuation() {
-	r.Warn("this command continues the unfinished rotation, and does not create another key")
+	r.Warn("resuming the unfinished rotation instead of creating another key")
 }
 
 // AskForBackup reports that only the home has the new root key.
@@ -193,6 +193,6 @@ func (r *Rotation) AskForBackup() {
 // NewFollowersError returns the error for members that have missed the end of a rotation, or nil.
 func NewFollowersError(missing []string) error {
 	return session.SilentNodesError(missing,
-		"these hosts find out as soon as they reach another host. If one is a keeper, {}",
+		"these hosts will learn of the change as soon as they reach another host. If one of them is a keeper, {}",
 		problem.RootMissed.Fix.With("NAME"))
 }

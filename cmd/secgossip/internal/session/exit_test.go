@@ -106,7 +106,7 @@ func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	if got := HintOf(err).String(); !strings.Contains(got, "which anyone can copy") {
 		t.Errorf("got the hint %q, want a note that the certificate is unproven", got)
 	}
-	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(HintOf(err).String(), "a keeper renews its certificate") {
+	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(HintOf(err).String(), "a keeper can renew the host's certificate") {
 		t.Errorf("got %q, and then %q", err, HintOf(err).String())
 	}
 }

@@ -121,7 +121,7 @@ func (c comparison) describeFreedScripts() (notes []string) {
 	for _, spec := range c.next.handlers {
 		name, isOfFolder := strings.CutPrefix(spec.Name, folderHandlers+"/")
 		if isOfFolder && settings.MentionsProgram(commands, folderHandlers, name) {
-			notes = append(notes, fmt.Sprintf("%q becomes a handler again, because no action runs it any more; "+
+			notes = append(notes, fmt.Sprintf("%q will run as a handler again, because no action runs it any more; "+
 				"if that is not intended, remove the file and apply with --prune", spec.Name))
 		}
 	}

@@ -72,7 +72,7 @@ func TestApplyNotesWhereHandlersMeetActions(t *testing.T) {
 		{"{}", pull + "handlers: {name: job, writable: /srv/a}", ""},
 		{"{}", asker + "secgossip action a}", "does not apply to its action"},
 		{"{}", asker + "make && secgossip action a}", ""},
-		{"actions: {a: {user: root, run: JOB x}}", "{}", "becomes a handler again"},
+		{"actions: {a: {user: root, run: JOB x}}", "{}", "will run as a handler again"},
 	} {
 		expectNote(t, compareSettings(t, c.former, c.next).listActionNotes(), c.want)
 	}

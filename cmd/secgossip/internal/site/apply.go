@@ -104,11 +104,12 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 	report, err := s.applyOrder(order, agent)
 	if isInterrupted {
 		report.IsInterrupted = true
-		report.Notes = append(report.Notes, "an apply was interrupted; the next apply, start or reload rolls it back")
+		report.Notes = append(report.Notes, "an earlier `apply` was interrupted; "+
+			"it will be rolled back by the next `apply`, or when the agent starts or reloads")
 	}
 	if _, isOfDisk := errors.AsType[*os.PathError](err); isOfDisk && problem.FixOf(err) == nil {
 		inHome := &os.PathError{Path: s.pathOf(""), Err: err} // the fix must name a folder that still exists
-		err = problem.New(err, "nothing was changed there; {}", disk.SuggestWriteFix(inHome))
+		err = problem.New(err, "nothing was changed on that host; {}", disk.SuggestWriteFix(inHome))
 	}
 	return report, err
 }

@@ -174,7 +174,7 @@ func TestHandlerThatLosesItsSignersIsNamed(t *testing.T) {
 		Report{Changed: []string{"config.d/a.yaml"}, LostSigners: []string{"handlers/a", "handlers/b"}, Restart: []string{"profile"}})
 	withoutKeys := append(entries("handlers: [{name: c, signers: HOME/signers/ops}]")[:1], programs[:3]...)
 	got, err = Apply(homedir.Home(home), Order{IsDryRun: true, Prune: true, Files: withoutKeys}, agent)
-	if want := `"handlers/c" refuses every client`; err != nil || !strings.Contains(strings.Join(got.Notes, "\n"), want) {
+	if want := `"handlers/c" will refuse every client`; err != nil || !strings.Contains(strings.Join(got.Notes, "\n"), want) {
 		t.Errorf("got the notes %q (%v), want %q", got.Notes, err, want)
 	}
 }

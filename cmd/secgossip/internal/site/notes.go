@@ -29,15 +29,15 @@ func listFileNotes(files []File) (notes []string) {
 		}
 		if path.Dir(f.Name) == folderSettings && !settings.IsSettingsFile(path.Base(f.Name)) {
 			notes = append(notes,
-				fmt.Sprintf("agents ignore %q, because its name does not end with .yaml, .yml or .json", f.Name))
+				fmt.Sprintf("agents will ignore %q, because its name does not end with .yaml, .yml or .json", f.Name))
 		}
 		for _, name := range f.readOutline().Unfiltered {
-			notes = append(notes, fmt.Sprintf("the handler %q in %q runs for every event, query and key rotation; "+
+			notes = append(notes, fmt.Sprintf("the handler %q in %q will run for every event, query and key rotation; "+
 				"to restrict it, add on: %q. If this is intended, add on: \"*\"", name, f.Name, "user:"+name))
 		}
 		if f.isLibrary(files) {
 			notes = append(notes, fmt.Sprintf("no handler can read %q, because the sandbox hides the agent's home; "+
-				"put its content into the handler, or install it outside the home", f.Name))
+				"put its contents into the handler, or install it outside the home", f.Name))
 		}
 	}
 	return notes

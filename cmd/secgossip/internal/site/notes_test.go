@@ -14,7 +14,7 @@ func TestDoubtfulFileGetsANote(t *testing.T) {
 		{"handlers/a", script + "key='" + key + "'", "contains a private key"},
 		{"config.d/a.json", fmt.Sprintf("%q", key), "contains a private key"},
 		{"handlers/a", script + "sed '/-----BEGIN PRIVATE KEY-----/,/-----END PRIVATE KEY-----/d'", ""},
-		{"config.d/wipe.conf", "{}", "agents ignore"},
+		{"config.d/wipe.conf", "{}", "agents will ignore"},
 		{"config.d/wipe.YML", "{}", ""},
 		{"handlers/data.csv", "a,b", "no handler can read"},
 		{"handlers/lib.sh", script, "no handler can read"},

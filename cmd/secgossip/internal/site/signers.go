@@ -19,7 +19,7 @@ func (c comparison) checkSigners(order Order, kept []string, report *Report) {
 		if spec.Settings.Signers != "" {
 			if _, err := os.Stat(spec.Settings.Signers); err != nil {
 				report.Notes = append(report.Notes,
-					fmt.Sprintf("%q refuses every client, because its signers file is missing", c.titleOf(spec)))
+					fmt.Sprintf("%q will refuse every client, because its signers file is missing", c.titleOf(spec)))
 			}
 			continue
 		}

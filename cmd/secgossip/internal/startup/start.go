@@ -91,8 +91,8 @@ func (a *AgentSetup) CheckStartable(home homedir.Home) error {
 func startHint(isInstalled, isRoot bool) problem.Fix {
 	switch {
 	case !isInstalled:
-		return problem.Do("To get the service for {}, install the package. Otherwise, omit --start and run {}",
-			homedir.InstalledHome, problem.Here("secgossip agent"))
+		return problem.Do("To run the agent as a service that uses {}, install the package. "+
+			"Otherwise, omit --start and run {}", homedir.InstalledHome, problem.Here("secgossip agent"))
 	case !isRoot:
 		return problem.Do("Only root can start the service, so run secgossip with `sudo` and omit --home")
 	}

@@ -58,7 +58,7 @@ func (r *Remote) callKeeper(
 func (r *Remote) newUnconfirmedError(failures []string) error {
 	cause := cmp.Or(strings.Join(failures, "; "), "every other keeper is stopped or has no known address")
 	return problem.New(
-		fmt.Errorf("the result rests on the word of %s, because no other keeper has confirmed it: %s%.0w",
+		fmt.Errorf("the result was reported only by %s, and no other keeper has confirmed it: %s%.0w",
 			r.Laptop.Destination, term.SafeText(cause), session.ErrNotReached),
 		"run the command again when this machine can reach a keeper. "+
 			"To specify its address, use --rpc-addr NAME@HOST:PORT")

@@ -39,7 +39,7 @@ func replaceRepetition(err error) error {
 	if err == nil {
 		return nil
 	}
-	return problem.New(err, "the recovery has finished, and another run would start a new one. "+
+	return problem.New(err, "the recovery has finished, and running this command again would start another recovery. "+
 		"To check the result with another keeper, run {}",
 		problem.Here("secgossip pki rotate --status --rpc-addr NAME@HOST:PORT"))
 }

@@ -46,7 +46,7 @@ func (l Local) saveRecords(ctx context.Context) ([]*secgossipv1.Value, error) {
 	answer, err := l.sendList(ctx, new(secgossipv1.TakeTrustListRequest))
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
 		return nil, problem.OldAgent.Wrap(errors.New("this host's agent is too old for trust lists"),
-			"upgrade it, and run {}", problem.Here("systemctl restart secgossip"))
+			"upgrade secgossip, then run {}", problem.Here("systemctl restart secgossip"))
 	}
 	return answer.GetValues(), err
 }

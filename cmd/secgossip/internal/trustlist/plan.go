@@ -123,8 +123,8 @@ func (p *Plan) checkStolenNodeEnds() error {
 		return nil
 	}
 	return problem.New(
-		fmt.Errorf("%w, because %s would stay valid: an earlier list locked out the previous %[2]s, "+
-			"and this would only be a correction of that list", homedir.ErrTheft, name),
+		fmt.Errorf("%w, because %s would remain valid: an earlier trust list locked out the previous %[2]s, "+
+			"and this command would only correct that list", homedir.ErrTheft, name),
 		"if the new {} was stolen too, add --again. To keep it, add --stay {}", name, name)
 }
 

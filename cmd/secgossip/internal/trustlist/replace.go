@@ -89,8 +89,8 @@ func newAbsenceError(missing []string) error {
 	return problem.New(
 		fmt.Errorf("the stolen root key still works, because %w: %s",
 			session.ErrNotReached, strings.Join(missing, ", ")),
-		"run the command again when they are back, or skip them with {}. "+
-			"A skipped keeper needs its issuing key renewed",
+		"run the command again when those hosts are back, or skip them with {}. "+
+			"If you skip a keeper, you will need to renew its issuing key",
 		problem.Here("secgossip pki rotate --without {1}", strings.Join(missing, ",")))
 }
 

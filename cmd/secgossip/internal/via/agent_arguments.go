@@ -29,7 +29,7 @@ func checkAgentReadsSettings(ctx context.Context, home homedir.Home, order site.
 		return nil
 	}
 	return problem.New(fmt.Errorf("the agent does not read %s, because its arguments point to other settings", folder),
-		"nothing was changed there; run {} on that host, add -config-dir {} to the agent's arguments, "+
+		"nothing was changed on that host; run {} there, add -config-dir {} to the agent's arguments, "+
 			"restart the agent, then run the command again", problem.OnOther("mkdir -p {1}", folder), folder)
 }
 

@@ -51,7 +51,7 @@ func (l Laptop) ApplyFiles(node pki.Name, order site.Order) (site.Report, error)
 
 func (l Laptop) newTooOldError(feature string) error {
 	return problem.New(fmt.Errorf("secgossip on %s is too old for %s", l.Destination, feature),
-		"nothing was changed there; upgrade it with {}",
+		"nothing was changed on that host; upgrade secgossip with {}",
 		problem.Here("secgossip install PACKAGES --via {1}", l.Destination))
 }
 

@@ -89,5 +89,5 @@ func explainRootDate(err error) error {
 		return err
 	}
 	return problem.New(err, "if this machine's clock is wrong, correct it. Otherwise, the clock was wrong when the "+
-		"root key was created. That key stays in this home, so start over with a different --home folder")
+		"root key was created. That key will remain in this home, so start over with a different --home folder")
 }

@@ -88,7 +88,8 @@ var errOtherCluster = errors.New("belongs to another cluster")
 
 // reuseHint returns the steps for a host that has the identity of another cluster.
 func reuseHint() problem.Fix {
-	return problem.Do("nothing was changed there; check the ssh login, and that --home points to the right cluster. "+
+	return problem.Do("nothing was changed on that host; check the ssh login, "+
+		"and that --home points to the right cluster. "+
 		"To reuse the host, evict it from its cluster and run {} on it as root. Then run this command again",
 		wipeCommand())
 }
@@ -148,7 +149,7 @@ func (l Laptop) checkCluster() error {
 		return err
 	case l.Membership.Node == "":
 		return problem.New(l.newWrongHostError(errors.New("is not in a cluster")),
-			"nothing was changed there; check the ssh login, or add that host with {}",
+			"nothing was changed on that host; check the ssh login, or add that host with {}",
 			problem.Here("secgossip invite NAME --via {1}", l.Destination))
 	case l.Membership.Cluster != cluster:
 		return l.newWrongHostError(errOtherCluster)
@@ -173,7 +174,7 @@ func (l Laptop) checkMember(name pki.Name) error {
 
 func (l Laptop) newWrongHostError(fact error) error {
 	return problem.New(fmt.Errorf("%w: %s %w", session.ErrUsage, l.Destination, fact),
-		"nothing was changed there; check the host name, the ssh login and --home")
+		"nothing was changed on that host; check the host name, the ssh login and --home")
 }
 
 // Promote makes the host a keeper, unless it is a keeper already.

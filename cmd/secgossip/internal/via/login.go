@@ -125,10 +125,10 @@ func explainLogin(destination string, t target, exitCode int) error {
 			"run {}, then run this command again", install)
 	case exitNoSudo:
 		return fail(destination+" is not a root login, and the host has no sudo",
-			"log in as root, or set up sudo there")
+			"log in as root, or set up sudo on that host")
 	case exitSudoRefuses:
 		return fail("sudo on "+destination+" refused the command",
-			"see its message above. Log in as root, or as a user with sudo rights")
+			"see the message from sudo above. Log in as root, or as a user with sudo rights")
 	}
 	return fail(fmt.Sprintf("ssh to %s exited with code %d without running the command", destination, exitCode),
 		"see the host's message above, or try {}", t.formatLogin())
