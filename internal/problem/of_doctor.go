@@ -86,7 +86,7 @@ var (
 		Text:  "the certificate for {1} expires at {2}",
 		Cause: "this host was down, or its agent cannot reach a keeper to renew the certificate",
 		Fix: Do("start the agent and make sure that a keeper is running. " +
-			"The certificate is then renewed automatically"),
+			"The certificate will then be renewed automatically"),
 	})
 	HomeCertificateExpired = Expired.withWording(Declaration{
 		Text:  "the certificate for {1} expired at {2}",
@@ -125,12 +125,12 @@ var (
 	})
 	OnlyPrivateAddresses = AdvertisedElsewhere.withWording(Declaration{
 		Text: "this host advertises only private addresses, which hosts in other networks cannot reach{1}",
-		Cause: "this host is behind NAT, which is common in the cloud. The cluster works as long as a " +
+		Cause: "this host is behind NAT, which is common in the cloud. The cluster works as long as a publicly " +
 			"reachable host is running, but `members --line` may list an address that does not work",
 		Fix: Do("if this host has a public address, set `advertise` to that address, and restart the agent"),
 	})
 	ListedPrivately = AdvertisedElsewhere.withWording(Declaration{
-		Text:  "this host cannot reach the private addresses that it lists for {1}",
+		Text:  "this host cannot reach the private addresses listed for {1}",
 		Cause: "these hosts are in another network, so other hosts forward their packets",
 		Fix:   Do("if one of them has a public address, set `advertise` on that host and restart its agent"),
 	})
@@ -154,7 +154,7 @@ var (
 		Fix:   Do("{1}"),
 	})
 	AgentCannotStart = AgentStopped.withWording(Declaration{
-		Cause: "the problems above prevent it from starting, or it was never started",
+		Cause: "the problems above are preventing the agent from starting, or it was never started",
 		Fix:   Do("fix the problems above, then run {1}"),
 	})
 	AgentSilent = declare(Declaration{

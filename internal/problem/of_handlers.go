@@ -28,7 +28,7 @@ var (
 	HandlerDropped = declare(Declaration{
 		Code: "handler-dropped", Severity: Warning, Kind: Handlers,
 		Text:  "{1} left {2} events unhandled, the last at {3}",
-		Cause: "events arrived faster than it could handle them, so some were dropped",
+		Cause: "events arrived faster than the handler could process them, so some were dropped",
 		Fix: Do("speed up the handler, or raise its `queue` setting. " +
 			"This warning clears an hour after the last dropped event"),
 	})
@@ -54,14 +54,15 @@ var (
 	HandlerIncomplete = declare(Declaration{
 		Code: "handler-incomplete", Severity: Advice, Kind: Handlers,
 		Text: "{1} may not have done all of its work for {2}",
-		Cause: "it exited with code 0 but was denied access to something or left a background job, " +
+		Cause: "it exited with code 0 but was denied access to something or left a background job running, " +
 			"or the agent stopped during the run",
 		Fix: Do("run {} to see if it was interrupted, or what was denied and which setting allows it. "+
 			"Then try again",
 			Here("secgossip handlers runs")),
 	})
 	ActionInterrupted = HandlerIncomplete.withWording(Declaration{
-		Cause: "the agent stopped before the action did, so the action may have finished or may still be running",
+		Cause: "the agent stopped while the action was running, so the action may have finished or may " +
+			"still be running",
 		Fix: Do("it may have finished or still be running, so check its effect before you try again. " +
 			"This advice clears with the next run, or after a day"),
 	})
@@ -73,8 +74,8 @@ var (
 		Code: "events-expired", Severity: Warning, Kind: Events, Key: "expired events",
 		Text:  "{1} expired while this host was down or cut off: {2}",
 		Cause: "events expire after 5 minutes unless they are fired with a different --ttl",
-		Fix: Do("fire them again if needed, with --ttl to allow more time. That clears this warning, " +
-			"as does a newer value of that name or waiting 3 days"),
+		Fix: Do("if needed, fire them again with a longer --ttl. This warning clears when you do, when you set a " +
+			"value of that name, or after 3 days"),
 	})
 	EventsLost = declare(Declaration{
 		Code: "events-lost", Severity: Warning, Kind: Events, Key: "lost events",
@@ -101,7 +102,7 @@ var (
 			Here("secgossip handlers runs"), Here("secgossip reload")),
 	})
 	ValueSpoiled = ValueFailed.withWording(Declaration{
-		Text:  "value {1} may be partly replaced: the run failed for a later event ({2})",
+		Text:  "value {1} may be partly replaced: a later event's run failed ({2})",
 		Cause: "a rollout step or another event failed or was interrupted, and the agent will not retry it",
 		Fix: Do("check each host with {}, then roll back with {} or deploy again",
 			Here("secgossip get {1}"), Here(RollbackCommand("{1}"))),
@@ -123,7 +124,7 @@ var (
 	})
 	ValueOvertaken = ValueNotRun.withWording(Declaration{
 		Text:  "value {1} is not completed: a later event has replaced it on this host",
-		Cause: "new hosts still get the value",
+		Cause: "new hosts will still receive the value",
 		Fix:   Do("compare with {}, then set the right value", Here("secgossip get {1}")),
 	})
 	ValueRunning = declare(Declaration{

@@ -165,8 +165,8 @@ var (
 	})
 	InvitationExhausted = InvitationReused.withWording(Declaration{
 		Text: "{1} reached its host limit ({2}), so {3} at {4} got nothing",
-		Fix: Do("check {} and evict any hosts that are not yours. Then invite that host. "+
-			"This clears when it joins, or in a day",
+		Fix: Do("check {} and evict any unknown hosts. Then invite the refused host. This clears when it "+
+			"joins, or in a day",
 			Here("secgossip members")),
 	})
 )
@@ -177,8 +177,8 @@ var (
 		Code: "client-ends", Severity: Warning, Kind: Certificates,
 		Text:  "your client {1} expires at {2}",
 		Cause: "it has not reached a keeper since its renewal was due, or its files cannot be written",
-		Fix: Do("to have it renewed automatically, make sure that a keeper is running and that the home's "+
-			"client/ folder is writable. Or run {} on a keeper, then replace client/ here with DIR/client",
+		Fix: Do("for automatic renewal, make sure that a keeper is running and that the client/ folder in --home is "+
+			"writable. Or run {} on a keeper, then replace client/ here with DIR/client",
 			OnKeeper("secgossip pki issue client {1} --grant GRANT --out DIR")),
 	})
 	OldAgent = declare(Declaration{

@@ -8,7 +8,7 @@ var (
 		Text: "no answer from the temporary hosts {1}",
 		Cause: "they were terminated without a clean shutdown, " +
 			"or a firewall is blocking traffic between them and this host",
-		Fix: Do("no action needed: the cluster stops expecting a temporary host after 10 minutes"),
+		Fix: Do("no action needed: the cluster will stop waiting for a temporary host after 10 minutes"),
 	})
 	InvitationClosed = declare(Declaration{
 		Code: "invitation-closed", Severity: Advice, Kind: Members,

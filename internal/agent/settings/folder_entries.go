@@ -72,7 +72,7 @@ func (s Settings) ListAdvice(files []FolderEntry) (advice []string) {
 		mentioned := findMentionedPrograms(entry.items.Text("run"), "handlers")
 		for _, name := range slices.Sorted(maps.Keys(mentioned)) {
 			if isInFolder[name] && len(entry.items.itemsOf("on")) == 0 {
-				advice = append(advice, fmt.Sprintf("%q runs for every event, because its entry has `run` but no "+
+				advice = append(advice, fmt.Sprintf("%q will run for every event, because its entry has `run` but no "+
 					"`on`; replace `run` with `name: %s`, or add `on`", folderPrefix+name, name))
 			}
 		}

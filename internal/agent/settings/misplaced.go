@@ -45,7 +45,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 				}
 			case programNamePattern().MatchString(stem) && isScript(path) && !isReferenced[name]:
 				files = append(files, UnusedFile{
-					Path: path, Reason: fmt.Sprintf("%q does not run, because it is in the wrong folder", path),
+					Path: path, Reason: fmt.Sprintf("%q will not run, because it is in the wrong folder", path),
 					Fix: "move it to " + filepath.Join(f.home.Handlers(), stem), Filters: filtersForName(stem),
 					MayBeIntended: !strings.HasPrefix(folder, "handler") && folder != "config.d",
 				})

@@ -51,7 +51,7 @@ func (s Settings) FilesNeedingReload(inUse Settings) (files []UnusedFile) {
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		if !current[path].hasSameTexts(before[path]) {
 			files = append(files, UnusedFile{
-				Path: path, Reason: fmt.Sprintf("%q was changed, but the agent was not reloaded", path),
+				Path: path, Reason: fmt.Sprintf("%q has changed, but the agent has not been reloaded", path),
 				Fix: "`secgossip reload`", Filters: added,
 			})
 		}

@@ -111,7 +111,7 @@ func (v Values) Parse() (Settings, error) {
 			count, link.MaxProviders))
 	}
 	if s.MDNSIface != "" && s.Discover == "" {
-		note("mdns-iface", errors.New("mdns-iface: has no effect unless discover is set"))
+		note("mdns-iface", errors.New("mdns-iface: has no effect unless `discover` is set"))
 	}
 	text, err := s.EncodeForNetworkProcess()
 	if tooLarge := link.CheckSettings(text); tooLarge != nil { // only lists of addresses can be that long

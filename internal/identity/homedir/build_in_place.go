@@ -31,7 +31,7 @@ func (h Home) CheckNew() error {
 		err = checkTrusted(string(h), info, os.Geteuid())
 	}
 	if err != nil {
-		return problem.New(err, "nothing was changed; correct that, and run the command again")
+		return problem.New(err, "nothing was changed; fix this problem and run the command again")
 	}
 	target := h.filePath(h.newSettingsName())
 	if !homeFileExists(filepath.Dir(target)) {

@@ -56,7 +56,7 @@ func TestAHomeThatFailsHalfWayLeavesNothing(t *testing.T) {
 
 func TestWriteErrorsHaveAHint(t *testing.T) {
 	for cause, says := range map[error]string{
-		syscall.ENOSPC: "free some space",
+		syscall.ENOSPC: "free up space",
 		syscall.EROFS:  "specify a writable folder",
 		syscall.EACCES: "specify a writable folder",
 	} {

@@ -95,6 +95,6 @@ func refuseMemoryOnlyKeeper(own *pki.Credential) error {
 		return nil
 	}
 	return problem.New(fmt.Errorf("%w: keepers must store their gossip keys on disk", ErrNotForKeeper),
-		"remove `keyring: memory` from this host's settings. If all hosts lose power, the cluster needs the gossip "+
-			"keys on the keeper's disk")
+		"remove `keyring: memory` from this host's settings. If all hosts lose power, the cluster will need the "+
+			"gossip keys on the keeper's disk")
 }

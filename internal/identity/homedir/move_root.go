@@ -21,7 +21,7 @@ func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile st
 	switch {
 	case !h.HasRoot():
 		return problem.New(fmt.Errorf("%s does not contain the root key%.0w", h, ErrMissing),
-			"if another host has the root key, run this there. Otherwise, there is nothing to do")
+			"if another host has the root key, run the command on that host. Otherwise, there is nothing to do")
 	case h.HasNextRoot():
 		return problem.New(errors.New("a root key rotation is in progress"), "finish it first with {}",
 			problem.Here("secgossip pki rotate"))

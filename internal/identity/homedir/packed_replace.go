@@ -19,7 +19,7 @@ func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Ti
 	got *Installation,
 ) error {
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return problem.New(err, "nothing was changed; run this as that user")
+		return problem.New(err, "nothing was changed; run the command as the folder's owner")
 	}
 	release, err := h.LockRoot(ctx) // keeps other commands out of the draft folder
 	if err != nil {
@@ -91,7 +91,7 @@ func (h Home) checkReplacementNode(draft Home, dir StateDir, trust *pki.Trust, n
 		return refuse(fmt.Sprintf("as host %q, but the identity in the input is for %q", name, next.Name),
 			"issue an identity with this host's name, or send this one to another host")
 	case h.HasIssuer() && !draft.HasIssuer():
-		return refuse("as a keeper, but the identity in the input is not a keeper", "issue it with --role keeper")
+		return refuse("as a keeper, but the identity in the input is not for a keeper", "issue it with --role keeper")
 	case !own.Equal(certs[0]) && !certs[0].NotBefore.After(own.NotBefore):
 		return refuse("with a newer identity, so other hosts would reject the one in the input",
 			"check the clock on the issuing host, and reissue the identity")

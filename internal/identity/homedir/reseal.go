@@ -35,7 +35,7 @@ func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, er
 		return "", h.explainFileError(fileNodeCert, err)
 	}
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return "", problem.New(err, "run this as that user, so that the agent can read the new files")
+		return "", problem.New(err, "run the command as the folder's owner, so that the agent can read the new files")
 	}
 	if h.isInNodeFolder(newSecret.PassphraseFile) || h.isInNodeFolder(newSecret.IdentityFile) {
 		return "", problem.New(errors.New("the new unlock secret is in node/, with the files that it protects"),

@@ -134,7 +134,7 @@ func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession,
 			err = problem.New(fmt.Errorf(
 				"the root key was already replaced, and the current one cannot be unlocked: %w", err),
 				"to replace the current key too, add --again. To resume the last rotation, use the new passphrase "+
-					"that you chose then")
+					"that you chose when you started it")
 		}
 		return s, err
 	}
