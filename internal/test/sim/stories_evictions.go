@@ -60,7 +60,7 @@ func (s *step) evictWithoutSkewedIssuer() {
 	e := s.beginClientEviction(c)
 	s.evictIdentity(e, keeper)
 	invite := s.askAgent(keeper, "invite", "client", c.name, "--grant=admin")
-	s.expectf("evictions succeed", strings.Contains(e.output, "is free from") &&
+	s.expectf("evictions succeed", strings.Contains(e.output, "you can reuse the name") &&
 		strings.Contains(invite.stderr, "is free from"), "got %s and %v, want a time", e.output, invite)
 	r := s.fireEvent(c, keeper, s.newEvent("work", filter{}), waitNone)
 	s.expectf("evicted clients are refused", r.code == exitRefused, "got %v, want a refusal", r)

@@ -136,7 +136,7 @@ func (s *step) replaceRootKeyWithoutKeeper() {
 	s.expectf("the root key is replaced", r.code == 0 && strings.Contains(r.stderr, "pki issue node"), "got %v", r)
 	away.startAgent()
 	s.awaitPromise("status is true", recoveryTime, func() error {
-		if report, r := s.askStatus(first); !report.hasWarning(first, away, "was absent when the root key") {
+		if report, r := s.askStatus(first); !report.hasWarning(first, away, "missed the root key rotation") {
 			return fmt.Errorf("status lacks the keeper that has missed the root key: %v", r)
 		}
 		return nil
