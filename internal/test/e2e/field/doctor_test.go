@@ -43,10 +43,10 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 	f.start(c, c.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	for _, fault := range []struct{ rules, want string }{
-		{"udp dport 7946 ip saddr 203.0.113.0/24 drop", "network: no UDP packet of other members reaches this host at 203.0.113.2:7946"},
-		{"tcp dport 7946 ip saddr 203.0.113.0/24 drop", "network: no member can open a TCP connection to this host at 203.0.113.2:7946"},
-		{"udp dport 7946 meta length 1000-65535 drop", "network: short UDP packets of other members reach this host at 203.0.113.2:7946, but packets of 1,244 bytes do not"},
-		{"meta l4proto { tcp, udp } th dport 7946 ip6 saddr 2001:db8::/64 drop", "network: no member reaches this host at [2001:db8::2]:7946, by UDP or TCP"},
+		{"udp dport 7946 ip saddr 203.0.113.0/24 drop", "network: no UDP traffic from other hosts reaches this host at 203.0.113.2:7946"},
+		{"tcp dport 7946 ip saddr 203.0.113.0/24 drop", "network: other hosts cannot open a TCP connection to this host at 203.0.113.2:7946"},
+		{"udp dport 7946 meta length 1000-65535 drop", "network: small UDP packets from other hosts reach this host at 203.0.113.2:7946, but 1,244-byte packets do not"},
+		{"meta l4proto { tcp, udp } th dport 7946 ip6 saddr 2001:db8::/64 drop", "network: no other host reaches this host at [2001:db8::2]:7946 over UDP or TCP"},
 	} {
 		f.filter(b, "input", fault.rules)
 		f.await(lab.Patience, func(ctx context.Context) error {

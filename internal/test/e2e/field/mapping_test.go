@@ -99,7 +99,7 @@ func TestHostsWithoutADirectPathUseForwarding(t *testing.T) {
 		t.Errorf("%v\n%s", err, said)
 	}
 	for _, h := range f.hosts {
-		if n := f.countLogLines(h, "can open a TCP connection"); n > 0 {
+		if n := f.countLogLines(h, "cannot open a TCP connection"); n > 0 {
 			t.Errorf("%s has warned of its port", h.name)
 		}
 	}
@@ -136,7 +136,8 @@ func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	line, err := f.Ask(t.Context(), operator, a.Node, "invite", "x")
 	f.must(err)
 	_, err = f.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", f.PathOf("x"), "enroll"}, Stdin: line, Prefix: b.Namespace.Prefix()})
-	const reason, next = "keeper not reached: no route to 192.168.7.2:7946", "192.168.7.2 is a private address of the keeper"
+	const reason = "cannot reach the keeper: no route to 192.168.7.2:7946"
+	const next = "the keeper's address 192.168.7.2 is private"
 	if err == nil || !strings.Contains(err.Error(), reason) || !strings.Contains(err.Error(), next) {
 		t.Errorf("enroll ended with %v, want %q and %q", err, reason, next)
 	}

@@ -54,19 +54,19 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 				t.Fatalf("got %q (%v), want exit code 5 for web-5", said, err)
 			}
 			t.Logf("%s%s", said, refusal.Stderr)
-			for _, want := range []string{"4 nodes stay. All clients ended.", "mole ", "fake ", "mallory ", "web-2  confirmed", "web-4  confirmed", "web-5  not reached"} {
+			for _, want := range []string{"4 hosts remain. All clients were revoked.", "mole ", "fake ", "mallory ", "web-2  confirmed", "web-4  confirmed", "web-5  not reached"} {
 				if !strings.Contains(said, want) {
 					t.Errorf("got %q, want %q in it", said, want)
 				}
 			}
-			if isKeeper := strings.Contains(said, "is a keeper now"); isKeeper == hasSecondKeeper {
+			if isKeeper := strings.Contains(said, "is now a keeper"); isKeeper == hasSecondKeeper {
 				t.Errorf("got %q, want a new keeper: %t", said, !hasSecondKeeper)
 			}
 
 			f.must(f.Start(t.Context(), off.Node))
 			f.wantControl(honest, own)
 			for _, h := range attackers[:len(attackers)-1] { // the last host is the stolen keeper
-				f.awaitLogged(lab.Patience, h, "this node is not on the trust list")
+				f.awaitLogged(lab.Patience, h, "this host is not on the trust list")
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 		if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 5 { // web-5 is off
 			f.must(err)
 		}
-		f.awaitLogged(lab.Patience, h, "this node was evicted by keeper "+keeper)
+		f.awaitLogged(lab.Patience, h, "this host was evicted by keeper "+keeper)
 	}
 	return attackers
 }

@@ -53,7 +53,8 @@ func TestApplyGivesEachHostAllFilesOrNone(t *testing.T) {
 	h.writeGreet("2")
 	web1.MustRun("install", "-d", "-o", "nobody", "/usr/local/data")
 	laptop.Write("root/site/config.d/more.yaml", "handler-writable: /usr/local/data\n", 0o644)
-	h.onLaptop(1, applyToBoth+" --json", "read-only for the agent", "has its former files", "not tried: deploy@", `"hosts": \[\]`)
+	h.onLaptop(1, applyToBoth+" --json", "read-only for the agent", "kept its previous files",
+		"not tried: deploy@", `"hosts": \[\]`)
 	h.awaitGreet("1")
 	laptop.Write("root/site/config.d/more.yaml", "handler-user: nosuchuser\nhandler-writable: /srv/missing\n", 0o644)
 	h.onLaptop(2, applyToBoth, "more.yaml: line 1: .*nosuchuser", `"/srv/missing" does not exist`)
@@ -91,7 +92,7 @@ func TestApplySurvivesFaultsInEachStep(t *testing.T) {
 	}
 
 	h.writeGreet("2")
-	h.onLaptop(1, withSSH(`exec /usr/bin/ssh "$@" < <(sed -u '/"Files"/{s/.\{99\}$//;q}')`), "ended early")
+	h.onLaptop(1, withSSH(`exec /usr/bin/ssh "$@" < <(sed -u '/"Files"/{s/.\{99\}$//;q}')`), "closed unexpectedly")
 	h.awaitGreet("1")
 	h.onLaptop(0, breakAt("test -e "+home+"staging.tmp-apply")+" || true") // in the check, unless the host is faster
 	h.awaitGreet("2")
@@ -99,13 +100,13 @@ func TestApplySurvivesFaultsInEachStep(t *testing.T) {
 	// A stopped agent holds the host in the reload, between the renames.
 	h.writeGreet("3")
 	stopAgentInCheck()
-	h.onLaptop(1, breakAt("grep -qs 3min "+home+"config.d/greet.yaml"), "ended early")
+	h.onLaptop(1, breakAt("grep -qs 3min "+home+"config.d/greet.yaml"), "closed unexpectedly")
 	h.onLaptop(1, applyToFirst, "another apply")
 	web1.MustRun("systemctl", "kill", "--kill-whom=main", "--signal=CONT", "secgossip")
 	h.awaitGreet("3")
 	h.writeGreet("4")
 	stopAgentInCheck()
-	h.onLaptop(1, breakAt("grep -qs 4min "+home+"config.d/greet.yaml"), "ended early")
+	h.onLaptop(1, breakAt("grep -qs 4min "+home+"config.d/greet.yaml"), "closed unexpectedly")
 	web1.CutPower()
 	web1.Boot()
 	h.awaitMembers("web-1", "web-1", "web-3")

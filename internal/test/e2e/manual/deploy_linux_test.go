@@ -72,7 +72,7 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 	h["web-1"].Await("the refusal of the network", func() (string, bool) {
 		h["web-1"].Run("secgossip", "event", "--wait=done", "--node", "web-1", "fetch")
 		runs := h["web-1"].MustRun("secgossip", "handlers", "runs")
-		return runs, strings.Contains(runs, "refused: the network")
+		return runs, strings.Contains(runs, "the sandbox blocked network access")
 	})
 
 	// The backup is newer than the handler, so a restored host deploys again.

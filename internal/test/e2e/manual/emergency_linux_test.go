@@ -66,11 +66,11 @@ func TestInviteRepairsOrRefusesAFormerMember(t *testing.T) {
 	// web-4 is off during its eviction.
 	h.onLaptop(0, "secgossip invite web-4 --via root@198.51.100.77")
 	h["web-4"].MustRun("systemctl", "stop", "secgossip")
-	h.onLaptop(1, "secgossip evict web-4 && secgossip invite web-4 --via root@198.51.100.77", "is the evicted node web-4")
+	h.onLaptop(1, "secgossip evict web-4 && secgossip invite web-4 --via root@198.51.100.77", "is the evicted host web-4")
 
 	// web-3 misses its eviction, and still counts its members.
 	h["web-3"].MustRun("nft",
 		"table ip cut { chain in { type filter hook input priority 0; th sport 7946 drop; th dport 7946 drop; }; }")
 	h.onLaptop(0, "secgossip evict web-3")
-	h.onLaptop(1, addHost, "is the evicted node web-3")
+	h.onLaptop(1, addHost, "is the evicted host web-3")
 }

@@ -40,7 +40,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  next: web-2 suggests \(for that host\): chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests \(for that host\): chmod`,
 		repair:        `chmod 755 /etc/secgossip/handlers/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
@@ -52,17 +52,17 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		repair:        `chown nobody /srv/app`,
 	}, {
 		host: "web-3", inject: closePort("udp"),
-		statusPattern: `web-3: no UDP packet of the other members reaches this host`,
+		statusPattern: `web-3: no UDP traffic from other hosts reaches this host`,
 		logPattern:    `udp to a member is blocked: its packets go by tcp" node=web-3`,
 		repair:        `nft flush ruleset`,
 	}}, {{
 		host: "web-2", inject: `systemd-run --unit=other --socket-property=ListenStream=127.0.0.1:9100 --socket-property=Accept=yes true
 echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl restart secgossip`,
-		statusPattern: `web-2: the agent does not accept connections at 127\.0\.0\.1:9100 \(metrics-addr\)`,
+		statusPattern: `web-2: the agent cannot listen on 127\.0\.0\.1:9100 \(metrics-addr\)`,
 		repair:        `systemctl stop other.socket`,
 	}, {
 		host: "web-3", inject: closePort("tcp") + "; systemctl restart secgossip",
-		statusPattern: `web-3: no member can open a TCP connection to this host at 192\.0\.2\.33:7946`,
+		statusPattern: `web-3: other hosts cannot open a TCP connection to this host at 192\.0\.2\.33:7946`,
 		repair:        `nft flush ruleset`,
 	}}} {
 		for _, one := range atOnce {

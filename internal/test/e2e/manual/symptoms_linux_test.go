@@ -50,8 +50,8 @@ scp -rp another root@198.51.100.9:another`)
 	shows(keeper, "agent unreachable", "secgossip members")
 	other.MustRun("sh", "-c", "echo 'retry-interval: 1s' >> /etc/secgossip/config.yaml; systemctl start secgossip")
 	shows(other, "203.0.113.7:7946 refuses the connection: is the agent running there?", log, status)
-	shows(other, "commands need a client, and this home has a node alone", "secgossip event x")
-	shows(other, "another agent is running with", "secgossip agent")
+	shows(other, "this host has no client credentials, so run the command on your laptop", "secgossip event x")
+	shows(other, "another agent is already using", "secgossip agent")
 
 	keeper.MustRun("sh", "-c", closePort("tcp")+" && systemctl start secgossip")
 	shows(other, "no answer from 203.0.113.7:7946: is port 7946 open there, TCP and UDP?", log, status)
@@ -75,8 +75,8 @@ systemctl reload secgossip && for event in denied read-only root bash curl; do s
 	shows(other, handler+" failed for user:read-only at ", status)
 
 	keeper.MustRun("secgossip", "evict", "web-2")
-	shows(other, "this node was evicted by keeper", log, status)
+	shows(other, "this host was evicted by keeper", log, status)
 	other.MustRun("systemctl", "stop", "secgossip")
-	shows(other, "this node was evicted by keeper", "secgossip agent --check")
+	shows(other, "this host was evicted by keeper", "secgossip agent --check")
 	shows(keeper, "unauthenticated traffic rejected", log)
 }

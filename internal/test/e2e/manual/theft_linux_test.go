@@ -31,7 +31,7 @@ func TestLaptopThiefEndsWithOneCommand(t *testing.T) {
 	h.onLaptop(5, line+" --timeout 8s", "the stolen root key still works", "pki rotate --without web-2",
 		`web-4 +keeper .*its issuing key ends`, `web-3 +node +evict`, "ssh key")
 	h["web-2"].MustRun("systemctl", "start", "secgossip")
-	h.onLaptop(0, line+" --json | grep -E '^[{}]|phase|\"state\"'", "continues the unfinished rotation",
+	h.onLaptop(0, line+" --json | grep -E '^[{}]|phase|\"state\"'", "resuming the unfinished rotation",
 		`(?s)^[^{]*\{[^{]*"replaced"(.*"done"){3}[^{]*\}\nexit`)
 	h.onLaptop(0, "secgossip backup new.backup --passphrase-file new.pass")
 

@@ -59,18 +59,18 @@ for m in members: print("server", m["name"], m["addr"])`}, want: `^server web-1 
 	// Handlers that write files.
 	{name: "file that is appended to", run: "DIR/add", files: map[string]string{"add": "#!/bin/sh\nread -r v; echo \"server $v\" >> OUT/proxy.cfg; cat OUT/proxy.cfg"}, want: "^server v1$"},
 	{name: "line that is taken out", run: "DIR/remove", files: map[string]string{"remove": "#!/bin/sh\nprintf 'a\\nv1\\n' > OUT/hosts; read -r v; sed -i \"/$v/d\" OUT/hosts; cat OUT/hosts"}, want: "^a$"},
-	{name: "file of root's", run: "echo x >> DIR/closed; echo added", files: map[string]string{"closed": ""}, want: "^added$", notes: "refused: .*closed.*writable"},
-	{name: "file in its folder", run: "cat > state; echo kept", want: "^kept$", notes: `removed with the temporary folder: "state"`},
-	{name: "job in the background", run: "DIR/later", files: map[string]string{"later": "#!/bin/sh\n(sleep 1000; echo done) > /dev/null 2>&1 &\necho started"}, want: "^started$", notes: "ended with the run"},
+	{name: "file of root's", run: "echo x >> DIR/closed; echo added", files: map[string]string{"closed": ""}, want: "^added$", notes: "access to .*closed.* was denied.*writable"},
+	{name: "file in its folder", run: "cat > state; echo kept", want: "^kept$", notes: `files left in the temporary folder were deleted: "state"`},
+	{name: "job in the background", run: "DIR/later", files: map[string]string{"later": "#!/bin/sh\n(sleep 1000; echo done) > /dev/null 2>&1 &\necho started"}, want: "^started$", notes: "background processes were killed"},
 
 	// Handlers that need root.
 	{name: "reload of a service", run: "secgossip action reload && cat OUT/../reloaded", line: "actions: reload", want: "^root reloads$"},
 	{name: "reload from a program", run: "DIR/reload.py", line: "actions: reload", files: map[string]string{"reload.py": "#!/usr/bin/python3\nimport subprocess\nprint(subprocess.call(['secgossip', 'action', 'reload']))"}, want: "^0$", needs: "python3"},
-	{name: "reload as it was written for root", run: "sudo -n true || echo refused", want: "^refused$", notes: "work as root.*actions", needs: "sudo"},
+	{name: "reload as it was written for root", run: "sudo -n true || echo refused", want: "^refused$", notes: "cannot run commands as root.*actions", needs: "sudo"},
 
 	// Handlers that call other services.
 	{name: "service by HTTP", run: "curl -sS http://HTTP/", line: "network: yes", want: "^served$", needs: "curl"},
-	{name: "service by HTTP, refused", run: "curl -sS http://HTTP/; echo over", want: "^over$", notes: "refused: the network", needs: "curl"},
+	{name: "service by HTTP, refused", run: "curl -sS http://HTTP/; echo over", want: "^over$", notes: "the sandbox blocked network access", needs: "curl"},
 	{name: "service by its socket", run: "curl -sS --unix-socket OUT/../service http://x/", want: "^served$", needs: "curl"},
 	{name: "event of its own", run: "serf event -coalesce=false done v1", line: "client: CLIENT", want: "^Event 'done' dispatched! Coalescing enabled: false$"},
 	{name: "tags of its own", run: "serf tags -set ready=yes", line: "client: CLIENT", want: "^Successfully updated agent tags$"},

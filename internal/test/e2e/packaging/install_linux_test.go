@@ -10,8 +10,8 @@ func TestLaptopTakesBareHostsToARunningHandler(t *testing.T) {
 	f := newFleet(t)
 	const install = "secgossip install packages --via "
 	f.run(1, "secgossip invite web-1 --via "+debLogin, "is not installed", "secgossip .*install PACKAGES")
-	f.run(1, install+tarLogin+","+debLogin, "password of dana", "on a terminal", "not tried: "+debLogin)
-	f.run(1, onTerminal("wrong\nwrong\nwrong", install+tarLogin), "3 incorrect password attempts", "refuses the command")
+	f.run(1, install+tarLogin+","+debLogin, "requires a password for dana", "in a terminal", "not tried: "+debLogin)
+	f.run(1, onTerminal("wrong\nwrong\nwrong", install+tarLogin), "3 incorrect password attempts", "refused the command")
 
 	out := f.run(0, onTerminal("typo\n"+password, install+allLogins), `sending \d+ MiB: \d+ %`,
 		debLogin+`: installed \S+ \(deb\)`, rpmLogin+`: installed \S+ \(rpm\)`, tarLogin+`: installed \S+ \(tar\)`)

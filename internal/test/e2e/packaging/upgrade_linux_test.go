@@ -56,8 +56,8 @@ func TestUpgradeLosesNoEvent(t *testing.T) {
 		})
 	}
 	f.run(0, "secgossip install packages --via "+allLogins, `(?s)unchanged.*unchanged.*unchanged`)
-	f.run(1, "secgossip install former --via "+allLogins, "which is newer", "name the file")
-	f.run(1, "secgossip install former/*.deb --via "+rpmLogin, "as rpm, and that package is missing")
+	f.run(1, "secgossip install former --via "+allLogins, "which is newer", "specify the file")
+	f.run(1, "secgossip install former/*.deb --via "+rpmLogin, "cannot find the package .*, in rpm format")
 	f.run(0, "secgossip install former/*.rpm --via "+rpmLogin, "downgraded from")
 
 	// The laptop of the last release works with an upgraded host.
@@ -104,18 +104,18 @@ func TestUpgradeContinuesAfterFaults(t *testing.T) {
 			command string
 			skip    int
 			action  string
-		}{{"uname", 0, "describe"}, {"head", 0, "receive"}, {host.installer, 0, "install"}, {"uname", 2, "describe"}} {
+		}{{"uname", 0, "inspect"}, {"head", 0, "transfer"}, {host.installer, 0, "install"}, {"uname", 2, "inspect"}} {
 			interceptOnce(host.Machine, step.command, step.skip, endSession)
-			f.run(1, upgrade, "cannot "+step.action, "has ended early", "repeat the command")
+			f.run(1, upgrade, "cannot "+step.action, "closed unexpectedly", "run the command again")
 			checkNothingIsLeft()
 			f.run(0, upgrade, "upgraded|unchanged")
 			f.run(0, downgrade, "downgraded")
 		}
 
 		interceptOnce(host.Machine, "head", 0, "printf x")
-		f.run(1, upgrade, "the hash of the received file differs")
+		f.run(1, upgrade, "the received file does not match the package's checksum")
 		host.MustRun("mount", "-t", "tmpfs", "-o", "size=1m", "none", "/var/tmp")
-		f.run(1, upgrade, "cannot receive", "No space left")
+		f.run(1, upgrade, "cannot transfer", "No space left")
 		host.MustRun("umount", "/var/tmp")
 		checkNothingIsLeft()
 
@@ -135,7 +135,7 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 	const upgrade = "secgossip install packages --via "
 
 	f.deb.MustRun("cp", "/usr/bin/secgossip", "/usr/local/bin")
-	f.run(1, upgrade+allLogins, "/usr/local/bin/secgossip is another program", "not tried")
+	f.run(1, upgrade+allLogins, "/usr/local/bin/secgossip differs from the packaged binary", "not tried")
 	f.deb.MustRun("rm", "/usr/local/bin/secgossip")
 
 	// Another dpkg holds the lock until the second attempt of the script.
@@ -146,22 +146,23 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 	})
 	interceptOnce(f.deb, "dpkg --install", 1, "systemctl stop busy")
 	f.deb.Write("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
-	f.run(1, upgrade+debLogin, "waiting for the package manager", "an older agent keeps running")
-	f.run(1, upgrade+debLogin, "an older agent keeps running")
+	f.run(1, upgrade+debLogin, "waiting for another process to release the package manager lock",
+		"an older agent is still running")
+	f.run(1, upgrade+debLogin, "an older agent is still running")
 	f.deb.MustRun("rm", "/usr/sbin/policy-rc.d")
 	f.run(0, upgrade+debLogin, "upgraded from")
 
 	f.rpm.Write("etc/secgossip/config.d/wrong.yaml", "no-such-setting: 1\n", 0o644)
-	f.run(1, upgrade+rpmLogin, "a mistake in its settings", "nothing was changed")
+	f.run(1, upgrade+rpmLogin, "its settings contain an error", "nothing was changed")
 
 	// The same mistake appears after the check of the settings.
 	f.rpm.MustRun("mv", "/etc/secgossip/config.d/wrong.yaml", "/etc")
 	interceptOnce(f.rpm, "rpm --upgrade", 0, "mv /etc/wrong.yaml /etc/secgossip/config.d")
-	f.run(1, upgrade+rpmLogin+" --timeout 1ms", "does not answer", "journalctl")
+	f.run(1, upgrade+rpmLogin+" --timeout 1ms", "is not responding", "journalctl")
 	f.rpm.MustRun("rm", "/etc/secgossip/config.d/wrong.yaml")
 	f.run(0, upgrade+rpmLogin, "upgraded|unchanged")
 
 	f.tar.Write("etc/systemd/system/secgossip.service.d/alone.conf", "[Service]\nPrivateNetwork=yes\n", 0o644)
-	f.run(5, upgrade+tarLogin+" --timeout 1ms", `does not meet .*web-1`)
-	f.run(5, upgrade+tarLogin+" --timeout 1ms", "meets no member")
+	f.run(5, upgrade+tarLogin+" --timeout 1ms", `cannot reach .*web-1`)
+	f.run(5, upgrade+tarLogin+" --timeout 1ms", "cannot reach any other host")
 }

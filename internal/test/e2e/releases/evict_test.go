@@ -30,7 +30,8 @@ func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 
 	said, err := c.Ask(t.Context(), "web-1", keeper, "--json", "evict", "web-2", "--reason", "stolen")
 	refusal, ok := errors.AsType[*lab.CommandError](err)
-	if !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "accept what its issuing CA signs: web-3") {
+	if !ok || refusal.Code != 5 ||
+		!strings.Contains(refusal.Stderr, "accept certificates signed by that keeper's issuing key: web-3") {
 		t.Errorf("got %q (%v)", said, err)
 	}
 	var view struct {
@@ -41,7 +42,7 @@ func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 		t.Errorf("got %+v, want web-3", view)
 	}
 	c.nodes = slices.Delete(c.nodes, 1, 2)
-	const warning = "web-2 was evicted, and members go on to accept what its issuing CA signs: web-3"
+	const warning = "web-2 was evicted, but these hosts still trust its issuing key: web-3"
 	if said, err := c.Ask(t.Context(), "web-1", keeper, "status"); err == nil || !strings.Contains(said, warning) {
 		t.Errorf("status says %q (%v)", said, err)
 	}
@@ -62,7 +63,7 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 		c.must(c.oldCommands.IssueClient(t.Context(), "web-1", name, "members:read"))
 	}
 	_, failure := c.Ask(t.Context(), "web-1", keeper, "evict", "alice")
-	if !strings.Contains(fmt.Sprint(failure), "run it again with --client") {
+	if !strings.Contains(fmt.Sprint(failure), "run the command again with --client") {
 		t.Errorf("got %v, want a hint to repeat the command with --client", failure)
 	}
 	c.ask(keeper, "evict", "--client", "alice")
@@ -105,7 +106,7 @@ func TestHostThatOldMembersRejectReportsTheCause(t *testing.T) {
 	c.must(c.Start(t.Context(), host))
 	c.must(lab.Await(t.Context(), func(ctx context.Context) error {
 		said, err := c.Lab.Run(ctx, lab.Command{Args: []string{"--home", c.PathOf("web-2"), "status"}})
-		if !strings.Contains(said, "WARNING: members close the connections of this node when they see its certificate, the last one was web-1") {
+		if !strings.Contains(said, "WARNING: other hosts reject this host's certificate (most recently web-1)") {
 			return fmt.Errorf("status says %q (%w)", said, err)
 		}
 		return nil

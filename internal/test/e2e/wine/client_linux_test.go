@@ -44,7 +44,8 @@ func startCluster(t *testing.T, wrapper []string) *cluster {
 	c.two = &lab.Node{Name: "two", Flags: append([]string{"--retry-join", c.one.Gossip}, c.one.Flags...)}
 	c.must(c.Start(t.Context(), c.two))
 	c.must(c.AwaitAlive(t.Context(), "one", []*lab.Node{c.one, c.two}))
-	c.expect(0, "You are client alice", c.onKeeper("invite", "client", "alice", "--grant", "admin"), "alice", "enroll")
+	invitation := c.onKeeper("invite", "client", "alice", "--grant", "admin")
+	c.expect(0, `Enrolled client "alice"`, invitation, "alice", "enroll")
 	return c
 }
 
