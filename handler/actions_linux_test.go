@@ -55,7 +55,7 @@ func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
 		"granted":         {map[string]string{"reload": line}, "reload", "3 \n", ran, `action "reload": exit code 3`},
 		"not granted":     {map[string]string{"other": line}, "reload", "-1 its handler may not ask for it", "", `action "reload": its handler may not`},
 		"no action":       {nil, "reload", action.ErrNone.Error(), "", ""},
-		"with more":       {map[string]string{"reload": line}, "'reload; id'", `"reload; id": an action has a name`, "", ""},
+		"with more":       {map[string]string{"reload": line}, "'reload; id'", `"reload; id": an action's name must be`, "", ""},
 		"with less":       {map[string]string{"reload": line}, "reloa", "-1 its handler may not", "", "may not"},
 		"by another name": {map[string]string{"reload": line}, `"$(printf 'reload\n')x" /bin/sh`, "-1 its handler may not", "", "may not"},
 	} {

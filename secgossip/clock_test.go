@@ -93,7 +93,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 					t.Errorf("a logs %q %d times, want %d", what, got, want)
 				}
 			}
-			if got := lines(logD, `msg="the clock of a node is wrong`); len(got) != 1 || !strings.Contains(got[0], ": a is ") {
+			if got := lines(logD, `msg="a host's clock is wrong`); len(got) != 1 || !strings.Contains(got[0], ": a is ") {
 				t.Errorf("d logs %q, want one line that names a", got)
 			}
 		})
@@ -121,7 +121,10 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			d.start()
 			time.Sleep(45 * time.Second)
 			listed := d.node.ListProblems()
-			if !slices.ContainsFunc(listed, func(p Problem) bool { return strings.Contains(p.What, "clocks differ") }) ||
+			isAboutClocks := func(p Problem) bool {
+				return strings.Contains(p.What, "clocks are out of sync") || strings.Contains(p.What, "their clocks are")
+			}
+			if !slices.ContainsFunc(listed, isAboutClocks) ||
 				slices.ContainsFunc(listed, func(p Problem) bool { return strings.Contains(p.Next, "--role keeper") }) {
 				t.Errorf("%v off: d lists %+v, want the clock and no advice to make a keeper", off, listed)
 			}
@@ -136,7 +139,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			if got := lines(logB, said); len(got) == 0 || !strings.Contains(got[0], "offset="+off.String()) {
 				t.Errorf("%v off: b logs %q, want how far d is ahead", off, got)
 			}
-			if want := fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", -off); !slices.Contains(d.problemTexts(), want) {
+			if want := fmt.Sprintf("other hosts cannot reach this host because their clocks are %v ahead of it", -off); !slices.Contains(d.problemTexts(), want) {
 				t.Errorf("%v off: d lists %q, want %q", off, d.problemTexts(), want)
 			}
 			b.awaitProblems("then", time.Second, "no answer from d")
@@ -243,7 +246,7 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 			t.Errorf("five minutes after epoch 1 had its time a and b hold %s, want 1* 1*", got)
 		}
 		for i, log := range logs {
-			if got := lines(log, "clocks differ"); len(got) != 1 {
+			if got := lines(log, "clocks are out of sync"); len(got) != 1 {
 				t.Errorf("node %d reports %q, want once that clocks differ", i, got)
 			}
 		}

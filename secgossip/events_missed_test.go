@@ -187,8 +187,8 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 		time.Sleep(time.Minute)
 		client.fireFor(a, "after", 0)
 		time.Sleep(2 * events.MissingAfter)
-		b.wantMissed("then", "7 events missing that no member has any more, accepted by other hosts: 7 from a")
-		d.awaitProblems("then", 10*time.Second, "b: 7 events missing that no member has any more, accepted by other hosts: 7 from a")
+		b.wantMissed("then", "7 events missing that no member has a copy of (7 from a)")
+		d.awaitProblems("then", 10*time.Second, "b: 7 events missing that no member has a copy of (7 from a)")
 	})
 }
 

@@ -119,7 +119,7 @@ func TestEvictedNodeKnowsWhyWithinSeconds(t *testing.T) {
 		d.wantShutOut("evicted while it ran", pki.ErrRevoked, "evicted by keeper a at 2000-01-01 00:00 UTC (stolen)", "`secgossip invite d`")
 		a.wantMember("then")
 		time.Sleep(5 * time.Minute)
-		if got := lines(log, "at=d", "this node was evicted"); len(got) != 1 {
+		if got := lines(log, "at=d", "this host was evicted"); len(got) != 1 {
 			t.Errorf("in five minutes it was logged %d times, want once", len(got))
 		}
 		if got := lines(log, "at=d", "level=WARN", "memberlist"); len(got) > 20 {
@@ -141,7 +141,7 @@ func TestNodeLearnsOfItsEvictionAfterARestart(t *testing.T) {
 		time.Sleep(time.Minute)
 		d.start()
 		time.Sleep(10 * time.Second)
-		const what, how = "banned by keeper a", "`secgossip unban d` lifts the ban; then on the laptop or a keeper"
+		const what, how = "banned by keeper a", "lift the ban with `secgossip unban d`. Then, on the laptop or a keeper"
 		d.wantShutOut("back", pki.ErrRevoked, what, how)
 
 		// With a new identity, the node assumes that the ban has ended, until a member rejects it.
@@ -206,7 +206,7 @@ func TestReplacedNodeNamesItsReplacement(t *testing.T) {
 		c.issue(next, "d")
 		next.start().join(a)
 		time.Sleep(20 * time.Second)
-		const what, how = "the name d was issued anew at 2000-01-01 00:01 UTC, and the host at 203.0.113.4:7946 uses it", "under another name"
+		const what, how = "the name d was reissued at 2000-01-01 00:01 UTC, and the host at 203.0.113.4:7946 now uses it", "under another name"
 		d.wantShutOut("while it ran", ErrReplaced, what, how)
 		next.wantMember("then")
 		a.wantStatuses(t, "a alive, b alive, d alive")
@@ -238,20 +238,20 @@ func TestNodeReportsTheExpiryOfItsCertificate(t *testing.T) {
 		a.start()
 		d.start().join(a)
 		time.Sleep(4 * time.Minute)
-		const soon = "certificate of this node ends at 2000-01-01 00:05 UTC"
+		const soon = "this host's certificate expires at 2000-01-01 00:05 UTC"
 		if got := d.node.Info()["problems"]; !hasKey(got, soon) {
 			t.Errorf("before: d reports %q", got)
 		}
-		if got := a.node.Info()["problems"]; !hasKey(got, "that of d ends at 2000-01-01 00:05 UTC") {
+		if got := a.node.Info()["problems"]; !hasKey(got, "d (expires at 2000-01-01 00:05 UTC)") {
 			t.Errorf("before: a reports %q", got)
 		}
 		d.wantMember("before")
 		time.Sleep(4 * time.Minute)
-		d.wantShutOut("afterwards", pki.ErrExpired, "certificate of this node has expired, at 2000-01-01 00:05 UTC", "secgossip invite d")
-		if got := a.node.Info()["problems"]; !hasKey(got, "that of d ended") {
+		d.wantShutOut("afterwards", pki.ErrExpired, "this host's certificate expired at 2000-01-01 00:05 UTC", "secgossip invite d")
+		if got := a.node.Info()["problems"]; !hasKey(got, "d (expired at") {
 			t.Errorf("afterwards a reports %q", got)
 		}
-		if got := lines(log, "at=d", "certificate of this node"); len(got) != 2 {
+		if got := lines(log, "at=d", "this host's certificate expire"); len(got) != 2 {
 			t.Errorf("d logged %q, want once that it ends and once that it has", got)
 		}
 	})
@@ -351,7 +351,7 @@ func (w firewalledNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.C
 // Every host reports the problem until the port is open.
 func TestClosedPortIsReported(t *testing.T) {
 	skipIfShort(t)
-	const tcp, udp = "no member can open a TCP connection to this host at 203.0.113.3:7946", "no UDP packet of the other members reaches this host at 203.0.113.3:7946"
+	const tcp, udp = "other hosts cannot open a TCP connection to this host at 203.0.113.3:7946", "no UDP traffic from other hosts reaches this host at 203.0.113.3:7946"
 	for _, test := range []struct{ tcp, udp bool }{{true, false}, {false, true}, {true, true}} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -472,7 +472,7 @@ func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 		raw.Close()
 
 		time.Sleep(time.Minute)
-		const want = "another host uses the keys of node d: b saw it at 198.51.100.66"
+		const want = "another host uses the keys of host d: b saw it at 198.51.100.66"
 		for _, h := range []*host{a, b, d} {
 			if got := h.node.Info()["problems"]; !hasKey(got, want) {
 				t.Errorf("%s reports %q, want %q", h.name, got, want)

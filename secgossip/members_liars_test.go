@@ -141,7 +141,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 			if got := lines(log, "at="+h.name, "member reports live members as failed", "node="+liar.name); len(got) != 1 {
 				t.Errorf("%s logs %q, want one line", h.name, got)
 			}
-			if want := "in quarantine for suspecting live members: " + liar.name; !slices.Contains(h.problemTexts(), want) {
+			if want := "quarantined for wrongly reporting live hosts as unreachable: " + liar.name; !slices.Contains(h.problemTexts(), want) {
 				t.Errorf("%s lists %q, want %q", h.name, h.problemTexts(), want)
 			}
 		}
@@ -430,7 +430,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 		if got := lines(log, "member sent invalid authenticated data", "node=d"); len(got) != 1 {
 			t.Errorf("a logs %q, want one line", got)
 		}
-		a.awaitProblems("then", time.Second, "in quarantine for false reports or invalid data: d")
+		a.awaitProblems("then", time.Second, "quarantined for sending false reports or invalid data: d")
 	})
 }
 

@@ -122,7 +122,7 @@ func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		c.net.BlockUDP(d.addr.Addr(), b.addr.Addr())
 		time.Sleep(time.Minute)
-		if got := lines(log, "level=WARN"); len(got) != 3 || log.count("its packets go by tcp") != 2 || len(lines(log, "at=b", "no UDP packet of the other members")) != 1 {
+		if got := lines(log, "level=WARN"); len(got) != 3 || log.count("its packets go by tcp") != 2 || len(lines(log, "at=b", "no UDP traffic from other hosts")) != 1 {
 			t.Errorf("got %q, want that a and d, once each, cannot reach b, and b's word", got)
 		}
 	})

@@ -295,7 +295,7 @@ func TestMembersThatAcceptTheIssuerOfAnEvictedKeeperAreNamed(t *testing.T) {
 		c.settle()
 		named := func() string {
 			for _, p := range a.node.ListProblems() {
-				if strings.Contains(p.What, "issuing CA") {
+				if strings.Contains(p.What, "issuing key") {
 					return p.What
 				}
 			}
@@ -314,7 +314,7 @@ func TestMembersThatAcceptTheIssuerOfAnEvictedKeeperAreNamed(t *testing.T) {
 		older.start().join(a)
 		old.crash()
 		c.settle()
-		if got := named(); !strings.HasSuffix(got, "signs: old") {
+		if got := named(); !strings.HasSuffix(got, "issuing key: old") {
 			t.Errorf("with one that is upgraded and one that has failed: %q", got)
 		}
 		old.setVersion(wire.Minor)

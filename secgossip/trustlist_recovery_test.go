@@ -174,7 +174,7 @@ func TestKeeperNamesItsStatementsThatTheListHasEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		const want = "the trust list has ended statements that this keeper signed without it: the invitation of node guest, the eviction of y"
+		const want = "the trust list has ended statements this keeper signed before receiving it: the invitation of node guest, the eviction of y"
 		for _, h := range []*host{s.a, s.x} {
 			if got := strings.Join(h.problemTexts(), "\n"); !strings.Contains(got, want) {
 				t.Errorf("%s has the problems %q, want %q", h.name, got, want)

@@ -31,10 +31,10 @@ type fault struct {
 
 // faults lists faults of a host whose agent is not running.
 var faults = map[string]fault{
-	"nothing there":              {script: `rm -r $H`, check: doctor.Home, pattern: `is not set up: no bundle.pem`, fix: `cp -rp $S $H`},
+	"nothing there":              {script: `rm -r $H`, check: doctor.Home, pattern: `is not set up: bundle.pem is missing`, fix: `cp -rp $S $H`},
 	"copied into the old folder": {script: `mkdir up && mv $H up/ && mv up $H`, check: doctor.Home, pattern: `is not set up`},
-	"no node":                    {script: `rm -r $H/node`, check: doctor.Home, pattern: `no node/node.crt`},
-	"half a copy":                {script: `rm $H/node/node.cred $H/node/keyring.age`, check: doctor.Home, pattern: `no node/node.cred`},
+	"no node":                    {script: `rm -r $H/node`, check: doctor.Home, pattern: `node/node.crt is missing`},
+	"half a copy":                {script: `rm $H/node/node.cred $H/node/keyring.age`, check: doctor.Home, pattern: `node/node.cred is missing`},
 	"a keyring cut short":        {script: `truncate -s 1000 $H/node/keyring.age`, check: doctor.Home, pattern: `keyring.age": damaged`},
 	"an empty bundle":            {script: `: > $H/bundle.pem`, check: doctor.Home, pattern: `bundle.pem": damaged`},
 	"another cluster's bundle":   {script: `cp $O/bundle.pem $H/`, check: doctor.Home, pattern: `not of this cluster`},
@@ -46,9 +46,9 @@ var faults = map[string]fault{
 	"state that others read":     {script: `mkdir -p $H/runner && chmod 755 $H/runner`, check: doctor.Permissions, pattern: `not a private folder`},
 	"another user's home":        {script: `chown -R 65534 $H`, check: doctor.Permissions, pattern: `belongs to user nobody`, fix: `chown -R 0:0 $H`},
 	"a certificate long over":    {script: `rm -r $H && cp -rp $OLD $H`, check: doctor.Certificate, pattern: `expired: ended 20`, fix: `rm -r $H && cp -rp $S $H`},
-	"a certificate just over":    {script: `rm -r $H && cp -rp $OFF $H`, check: doctor.Certificate, pattern: `the certificate of web-2 has expired, at 20`, fix: `rm -r $H && cp -rp $S $H`},
+	"a certificate just over":    {script: `rm -r $H && cp -rp $OFF $H`, check: doctor.Certificate, pattern: `the certificate for web-2 expired at 20`, fix: `rm -r $H && cp -rp $S $H`},
 	"a certificate to be renewed": {
-		script: `rm -r $H && cp -rp $AGED $H`, check: doctor.Certificate, pattern: `the certificate of web-2 ends at 20`, fix: `rm -r $H && cp -rp $S $H`,
+		script: `rm -r $H && cp -rp $AGED $H`, check: doctor.Certificate, pattern: `the certificate for web-2 expires at 20`, fix: `rm -r $H && cp -rp $S $H`,
 	},
 	"a clock that is behind": {
 		script: `rm -r $H && cp -rp $AHEAD $H`, check: doctor.Clock, pattern: `certificate of "web-1" not yet valid`, fix: `rm -r $H && cp -rp $S $H`,
@@ -56,7 +56,7 @@ var faults = map[string]fault{
 	"a passphrase not there":  {script: `echo "unlock-passphrase-file: $D/none" > $H/config.yaml`, check: doctor.Home, pattern: `unlock-passphrase-file: not set up`, fix: `: > $H/config.yaml`},
 	"a key set twice":         {script: `printf 'bind: 0.0.0.0\nbind: 0.0.0.0\n' > $H/config.yaml`, check: doctor.Settings, pattern: `"bind" is already set at line 1`, fix: `: > $H/config.yaml`},
 	"a key that is none":      {script: `echo 'bnid: 0.0.0.0' > $H/config.yaml`, check: doctor.Settings, pattern: `unknown key "bnid"`, fix: `: > $H/config.yaml`},
-	"a value that is none":    {script: `echo 'rotate-every: 5' > $H/config.yaml`, check: doctor.Settings, pattern: `rotate-every: "5": want a time with its unit`, fix: `: > $H/config.yaml`},
+	"a value that is none":    {script: `echo 'rotate-every: 5' > $H/config.yaml`, check: doctor.Settings, pattern: `rotate-every: "5": expected a duration with a unit`, fix: `: > $H/config.yaml`},
 	"settings others write":   {script: `echo > $H/config.yaml; chmod 666 $H/config.yaml`, check: doctor.Permissions, pattern: `config.yaml": unsafe file`},
 	"no such program":         {script: `echo 'event-handler: [user:x=/no/such/program]' > $H/config.yaml`, check: doctor.Handlers, pattern: `"user:x=/no/such/program": open .*: no such file`, fix: `: > $H/config.yaml`},
 	"a program not to be run": {script: `echo '#!/bin/sh' > $D/run; chmod 644 $D/run; echo "event-handler: [user:x=$D/run]" > $H/config.yaml`, check: doctor.Handlers, pattern: `is not executable`},
@@ -66,14 +66,14 @@ var faults = map[string]fault{
 	"a port for root":         {script: `echo 'rpc-addr: 127.0.0.1:81' > $H/config.yaml`, check: doctor.Addresses, pattern: `127.0.0.1:81: permission denied`, fix: `: > $H/config.yaml`},
 	"one port for two":        {script: `printf 'bind: 127.0.0.1:17946\nrpc-addr: 127.0.0.1:17946\n' > $H/config.yaml`, check: doctor.Addresses, pattern: `17946 is already in use`, fix: `: > $H/config.yaml`},
 	// The two dots make the name invalid, so no DNS query leaves this host.
-	"a name that is none": {script: `echo 'retry-join: [no..such.host]' > $H/config.yaml`, check: doctor.Names, pattern: `no..such.host, which cannot be looked up`, fix: `: > $H/config.yaml`},
+	"a name that is none": {script: `echo 'retry-join: [no..such.host]' > $H/config.yaml`, check: doctor.Names, pattern: `cannot resolve the join address no..such.host: `, fix: `: > $H/config.yaml`},
 	"too few open files":  {script: `:`, check: doctor.Limits, pattern: `the limit of open files is 64`, prefix: `ulimit -n 64;`, fix: `:`},
 	"too little locked memory": {
 		script: `chown -R 65534:65534 $H`, check: doctor.Limits, pattern: `no more memory can be locked`,
 		prefix: `ulimit -l 64; exec setpriv --reuid 65534 --regid 65534 --clear-groups`, fix: `chown -R 0:0 $H`,
 	},
-	"a full disk":      {script: `mount -t tmpfs -o size=400k,mode=755 none $H && cp -rp $S/. $H/ && head -c 1m /dev/zero > $H/state/filler || :`, check: doctor.Disk, pattern: `0 KiB left on its disk`, fix: `umount $H && cp -rp $S/. $H/`},
-	"a read-only disk": {script: `mount --bind $H $H && mount -o remount,bind,ro $H`, check: doctor.Disk, pattern: `read-only file system, and an agent writes there`, fix: `umount $H`},
+	"a full disk":      {script: `mount -t tmpfs -o size=400k,mode=755 none $H && cp -rp $S/. $H/ && head -c 1m /dev/zero > $H/state/filler || :`, check: doctor.Disk, pattern: `0 KiB of free disk space`, fix: `umount $H && cp -rp $S/. $H/`},
+	"a read-only disk": {script: `mount --bind $H $H && mount -o remount,bind,ro $H`, check: doctor.Disk, pattern: `the agent needs to write to .*read-only file system`, fix: `umount $H`},
 }
 
 // inBackquotes matches the commands in a hint.

@@ -24,12 +24,14 @@ var (
 	// printedCommand matches a command in backquotes, after a label, or on a line of its own. The second group is the
 	// text after a command in backquotes.
 	printedCommand = regexp.MustCompile("(?m)(?:`(?:[a-z]+: |sudo [^`]*?|[^`]*?&& )?secgossip ([^`]+)`( [a-z]+)?|(?:(?:fix|steps?|more): |^ +)secgossip ([^,;`\n]+))")
-	// mentionVerbs follow a command that the text only mentions, as in "the line that `secgossip invite` has printed".
+	// mentionVerbs follow a command that the text only mentions, as in "`secgossip leave` makes it leave".
 	mentionVerbs = []string{" has", " was", " wrote", " makes"}
+	// mentionPhrase matches the mentions of a command that no verb follows.
+	mentionPhrase = regexp.MustCompile("invitation from `secgossip invite`|overridden with `secgossip tags`")
 	// commandEnd matches the text after a command: a shell operator, a remark, or the description in a help text.
 	commandEnd = regexp.MustCompile(` (\||&&|<|>|#| ).*|\)$`)
 	// situationError matches the usage errors that the situation of the test causes, and not the command line.
-	situationError = regexp.MustCompile(`FILE/home|no terminal|only a handler`)
+	situationError = regexp.MustCompile(`FILE/home|no terminal|without a terminal|only works inside a handler`)
 	// commandFunction matches the functions of package problem that return a command.
 	commandFunction = regexp.MustCompile(`^(problem\.)?(Here|OnKeeper|OnRoot|OnOther)$`)
 	placeholder     = regexp.MustCompile(`\{\d\}`)
@@ -42,7 +44,7 @@ var sampleValues = strings.NewReplacer(
 	"--advertise ADDRESS", "--advertise 192.0.2.1", "--advertise %s", "--advertise 192.0.2.1",
 	"GRANT", "monitor", "evict ID", "evict invitation.0123456789abcdef", "TIME", "24h", "CLUSTER", "demo", "NAME", "web-1", "NODE", "web-1", "--event %s", "--event "+sampleEventID,
 	"outcome %s", "outcome "+sampleEventID, "--wait %s", "--wait "+sampleEventID,
-	"ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
+	"ban %s %s", "ban node %s", "evict %s %s", "evict node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
 )
 
 // sampleVerbs replaces the verb and the kind in the hints that evict, ban and unban share.
@@ -103,7 +105,7 @@ func findPrintedCommands(t *testing.T, module string) map[string]token.Position 
 				text, _ = textOfExpression(call.Args[0])
 				text = "`" + placeholder.ReplaceAllString(text, "%s") + "`"
 			}
-			for _, found := range printedCommand.FindAllStringSubmatch(text, -1) {
+			for _, found := range printedCommand.FindAllStringSubmatch(mentionPhrase.ReplaceAllString(text, ""), -1) {
 				if !slices.Contains(mentionVerbs, found[2]) {
 					commands[commandEnd.ReplaceAllString(found[1]+found[3], "")] = files.Position(node.Pos())
 				}

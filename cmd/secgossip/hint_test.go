@@ -43,7 +43,8 @@ func TestHintsWithTheRootKeyFitTheHome(t *testing.T) {
 			var stderr strings.Builder
 			run(strings.Fields(hint)[1:], strings.NewReader(""), io.Discard, &stderr)
 			// The command ends at the missing ssh, agent, file or terminal.
-			if got := stderr.String(); strings.Contains(got, "not set up") || strings.Contains(got, "unknown flag") {
+			if got := stderr.String(); strings.Contains(got, "not set up") || strings.Contains(got, "unknown flag") ||
+				strings.Contains(got, "does not contain the root key") {
 				t.Errorf("%s: got %s", hint, got)
 			}
 		}

@@ -82,13 +82,13 @@ func TestFlagsThatOnlySerfHasAreExplainedAllAtOnce(t *testing.T) {
 	var stderr bytes.Buffer
 	t.Setenv("SECGOSSIP_HOME", t.TempDir())
 	run(strings.Fields("agent -encrypt=KEY -node web-9 -snapshot=/x -syslog -retry-interval=soon"), nil, &stderr, &stderr)
-	for _, want := range []string{"encrypt_key (-encrypt): not needed", "node_name (-node): the name is in the node's certificate", "snapshot_path", "enable_syslog", `retry-interval: "soon"`} {
+	for _, want := range []string{"encrypt_key (-encrypt): not needed", "node_name (-node): the name is in the host's certificate", "snapshot_path", "enable_syslog", `retry-interval: "soon"`} {
 		if !strings.Contains(stderr.String(), want) {
 			t.Errorf("nothing about %q:\n%s", want, &stderr)
 		}
 	}
 	stderr.Reset()
-	if run(strings.Fields("rtt web-1 -timeout=1s"), nil, &stderr, &stderr) != session.ExitUsage || !strings.Contains(stderr.String(), "hint: flags have two dashes: --timeout") {
+	if run(strings.Fields("rtt web-1 -timeout=1s"), nil, &stderr, &stderr) != session.ExitUsage || !strings.Contains(stderr.String(), "hint: write the flag with two dashes: --timeout") {
 		t.Errorf("got %s", &stderr)
 	}
 }

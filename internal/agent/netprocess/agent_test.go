@@ -154,7 +154,7 @@ func TestBannerShowsHandlerUsers(t *testing.T) {
 		if !strings.HasPrefix(got, want) || strings.Contains(got, "''") {
 			t.Errorf("got %q, want %q", got, want)
 		}
-		if more := strings.Contains(got, "of their own"); more != (os.Geteuid() == 0 && len(specs) == 2) {
+		if more := strings.Contains(got, "or their configured user"); more != (os.Geteuid() == 0 && len(specs) == 2) {
 			t.Errorf("%q speaks of several users: %t", got, more)
 		}
 	}

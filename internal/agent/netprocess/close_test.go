@@ -88,7 +88,7 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 	if err := os.Rename(bundle, bundle+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := Start(at, loopback.Settings(), io.Discard); err == nil || !strings.Contains(err.Error(), "another agent is running") {
+	if a, err := Start(at, loopback.Settings(), io.Discard); err == nil || !strings.Contains(err.Error(), "another agent is already using") {
 		if err == nil {
 			a.Close()
 		}

@@ -48,20 +48,20 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	}{
 		{link.Handler{}, "", ""},
 		{link.Handler{Problem: slow, Failures: failing}, "is degraded: it creeps", "hurry"},
-		{link.Handler{Failures: failing}, "failed for user:deploy at ", "output; fire the event again"},
+		{link.Handler{Failures: failing}, "failed for user:deploy at ", "`. Fix the cause and try again"},
 		{
 			link.Handler{Record: &secgossipv1.Handler{Filters: []string{"set:deploy", "user:deploy"}}, Failures: failing},
-			"failed for user:deploy at ", "go back with `secgossip set --wait deploy EARLIER-TEXT`",
+			"failed for user:deploy at ", "roll back with `secgossip set --wait deploy EARLIER-TEXT`",
 		},
 		{
 			link.Handler{
 				Record:   &secgossipv1.Handler{Filters: []string{"set:greet", "user:greet"}},
 				Failures: []link.Failure{{Event: "user:greet", Reason: "exit code 3"}},
 			},
-			"failed for user:greet at ", "output; fire the event again",
+			"failed for user:greet at ", "`. Fix the cause and try again",
 		},
-		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
-		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
+		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "what was denied"},
+		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "left 7 events unhandled", "`queue`"},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
 	} {
 		all := handlerProblems(test.handler, func(name string) bool { return name == "deploy" }, now)

@@ -58,7 +58,7 @@ var actionCases = map[string]string{
 	"actions: {a: {user: u, run: id, show-output: yes}}":      "requires `on`",
 	"actions: {a: {user: u, run: id, on: user:a, signers: }}": "absolute path",
 	"actions: {a: {user: u, run: id, network: no}}":           `unknown key "network"`,
-	"actions: {../a: {user: u, run: id}}":                     "an action has a name",
+	"actions: {../a: {user: u, run: id}}":                     "an action's name must be",
 	"actions: {a: {user: u, run: id}}---actions: {a: id}":     "two actions",
 	"actions: {a: id}---actions: {a: {user: u, run: id}}":     "two actions",
 

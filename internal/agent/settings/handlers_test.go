@@ -100,7 +100,7 @@ actions: {a b: exit, none: ""}
 		t.Fatal("got no error")
 	}
 	for _, want := range []string{
-		`actions: "reload": there is no such action`, `"a b": an action has a name`, `action "none": "" is not a command`,
+		`actions: "reload": there is no such action`, `"a b": an action's name must be`, `action "none": "" is not a command`,
 		`handlers: "a b": run: no program specified`, `handlers: "a b": name: "a b"`, `handlers: "a b": on: "deploy" is not a filter`,
 		`network: "maybe": use yes or no`, `timeout: "5": expected a duration`, `concurrency: "0"`, "queue 2000000", `memory: "1": expected`,
 		`processes: "-1"`, `file-size: "1TiB"`, `input "xml"`, `idempotent: "2"`, `sandbox "off"`, `open-files: "0"`, `scratch-size: "0"`,

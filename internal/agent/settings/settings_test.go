@@ -127,8 +127,8 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		want       []string
 	}{
 		{"unknown key", "encrypt: true", []string{`line 1: unknown key "encrypt"`}},
-		{"a key of Serf", "node_name: a", []string{`line 1: unknown key "node_name" of Serf: the name is in the node's certificate: give it to ` + "`secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"}},
-		{"almost a key", "retry-jion: [a]\ntags: {a: b}", []string{`line 1: unknown key "retry-jion"; did you mean retry-join?`, `line 2: unknown key "tags" of Serf, which is tag here`}},
+		{"a key of Serf", "node_name: a", []string{`line 1: unknown key "node_name" (a Serf setting): the name is in the host's certificate: pass it to ` + "`secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"}},
+		{"almost a key", "retry-jion: [a]\ntags: {a: b}", []string{`line 1: unknown key "retry-jion"; did you mean retry-join?`, `line 2: unknown key "tags" (a Serf setting); did you mean tag?`}},
 		{"unknown keys, in the order of the file", "z: 1\n" + strings.Repeat("\n", 8) + "y: 1\nx: 1\n",
 			[]string{`line 1: unknown key "z"`, `line 10: unknown key "y"`, `line 11: unknown key "x"`}},
 		{"twice", "bind: 127.0.0.1\nprofile: lan\nbind: ::1", []string{`line 3: "bind" is already set at line 1; merge the two`}},
@@ -267,7 +267,7 @@ func TestEveryProblemOfTheSettingsIsReportedAtOnce(t *testing.T) {
 		`rotate-every: "off": expected a duration`, `handler-timeout: "999ms": must be between 1s and 1h`, `handler-sandbox: "off"`,
 		`log-format: "xml": use text or json`, `keyring: "none": use disk or memory`, `retry-interval: "0s": must be between 1s`, `retry-max: "-1"`, `rejoin: "maybe": use yes or no`,
 		`reconnect-timeout: "soon": expected a duration`, `tombstone-timeout: "1s": must be between 1m and 30 days`,
-		`unlock-passphrase-file and unlock-identity-file: name one`, `unlock-passphrase-file: an agent reads a file`,
+		`unlock-passphrase-file and unlock-identity-file: specify only one`, `unlock-passphrase-file: must be a file`,
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got\n%v\nwant it to hold %s", err, want)

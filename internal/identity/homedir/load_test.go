@@ -382,7 +382,7 @@ func TestIdentitiesAreGoodInTheirTimeOnly(t *testing.T) {
 		hint string
 	}{
 		{"after", time.Now().Add(NodeLife + time.Hour), pki.ErrExpired, "set the clock"},
-		{"before", time.Now().Add(-time.Hour), pki.ErrNotYetValid, "set the clock of this host"},
+		{"before", time.Now().Add(-time.Hour), pki.ErrNotYetValid, "correct this host's clock"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := f.node.LoadNode(Unlock{}, test.at)

@@ -85,7 +85,7 @@ func TestOnlyProcessesWithTheHandleGetAnAnswer(t *testing.T) {
 		{socket.Handle(), "reload", "7  <nil>"},
 		{socket.Handle(), "below below reload", "7  <nil>"},
 		{socket.Handle(), "bad", "-1 no bad <nil>"},
-		{socket.Handle(), "a b", `0  "a b": an action has a name`},
+		{socket.Handle(), "a b", `0  "a b": an action's name must be`},
 		{nil, "reload", "0  " + ErrNone.Error()},
 	} {
 		if got := ask(t, row.handle, row.name); !strings.HasPrefix(got, row.want) {

@@ -49,7 +49,7 @@ func TestActionRunsAsItsUserOrNotAtAll(t *testing.T) {
 	a.User = "daemon"
 	r := a.runAsChild(t.Context())
 	if os.Geteuid() != 0 {
-		if r.Ending != NotStarted || !strings.Contains(r.Outcome.Problem, "only an agent that is root") {
+		if r.Ending != NotStarted || !strings.Contains(r.Outcome.Problem, "the agent must be root") {
 			t.Errorf("got %+v, want a refusal of the other user", r)
 		}
 		t.Skip("the rest needs root")

@@ -60,7 +60,7 @@ func TestAllMistakesAreNamedAtOnce(t *testing.T) {
 	if err == nil {
 		t.Fatal("got no error")
 	}
-	for _, want := range []string{`"node_nam"`, "tags: want NAME: VALUE pairs", `retry_interval: "5"`, `"mdns.iface"`, "protocol: want a whole number", "b.json: unexpected EOF", "none: no such file"} {
+	for _, want := range []string{`"node_nam"`, "tags: expected NAME: VALUE pairs", `retry_interval: "5"`, `"mdns.iface"`, "protocol: expected a whole number", "b.json: unexpected EOF", "none: no such file"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want also %q", err, want)
 		}
@@ -88,22 +88,22 @@ func TestSpecialSettingsAreTranslatedWithRemarks(t *testing.T) {
 		remarks string // expected substring of each remark, separated by "|"
 	}{
 		"a name of this node": {`{"node_name": "web-1"}`, map[string]any{}, ""},
-		"another name":        {`{"node_name": "web-2"}`, map[string]any{}, "node_name (-node): the name is in the node's certificate"},
+		"another name":        {`{"node_name": "web-2"}`, map[string]any{}, "node_name (-node): the name is in the host's certificate"},
 		"a first attempt more": {
 			`{"retry_join": ["a"], "retry_max_attempts": 3, "retry_interval": "100ms"}`,
-			map[string]any{"retry-join": []string{"a"}, "retry-max": 4, "retry-interval": "1s"}, "retry_interval (-retry-interval): 1s here",
+			map[string]any{"retry-join": []string{"a"}, "retry-max": 4, "retry-interval": "1s"}, "retry_interval (-retry-interval): changed to 1s,",
 		},
-		"too long":  {`{"reconnect_timeout": "8760h", "tombstone_timeout": "0s"}`, map[string]any{"reconnect-timeout": "720h0m0s"}, "reconnect_timeout: 720h0m0s here"},
+		"too long":  {`{"reconnect_timeout": "8760h", "tombstone_timeout": "0s"}`, map[string]any{"reconnect-timeout": "720h0m0s"}, "reconnect_timeout: changed to 720h0m0s,"},
 		"addresses": {`{"advertise": "[::1]:7", "rpc_addr": ":7373", "bind": "::1"}`, map[string]any{"advertise": []string{"[::1]:7"}, "rpc-addr": "0.0.0.0:7373", "bind": "::1"}, ""},
-		"a host":    {`{"bind": "localhost:7946"}`, map[string]any{"bind": "127.0.0.1:7946"}, "bind (-bind): 127.0.0.1:7946 here, the address of localhost:7946 now"},
+		"a host":    {`{"bind": "localhost:7946"}`, map[string]any{"bind": "127.0.0.1:7946"}, "bind (-bind): set to 127.0.0.1:7946, the current address of localhost:7946"},
 		"role":      {`{"role": "db", "tags": {"role": "web"}}`, map[string]any{"tag": map[string]string{"role": "db"}}, ""},
-		"tags file": {`{"tags_file": "tags"}`, map[string]any{"tag": map[string]string{"from": "file"}}, "tags_file (-tags-file): its tags were taken over"},
-		"no tags":   {`{"tags_file": "none"}`, map[string]any{}, "tags_file (-tags-file): there is no file none here"},
-		"discovery": {`{"discover": "My_App", "mdns": {"interface": "eth0", "disable_ipv6": true}}`, map[string]any{"discover": "my-app", "mdns-iface": "eth0"}, "disable_ipv6|my-app here"},
-		"names":     {`{"event_handlers": ["user:my event,query:load=x", "user:a/b=y"]}`, map[string]any{"event-handler": []string{"user:my event,query:load=x", "user:a/b=y"}}, `can be called "my event"|can be called "a/b"`},
-		"interface": {`{"interface": "lo", "bind": "0.0.0.0:7"}`, map[string]any{"bind": "127.0.0.1:7"}, "interface (-iface): bind is 127.0.0.1:7 here"},
+		"tags file": {`{"tags_file": "tags"}`, map[string]any{"tag": map[string]string{"from": "file"}}, "tags_file (-tags-file): imported its tags"},
+		"no tags":   {`{"tags_file": "none"}`, map[string]any{}, "tags_file (-tags-file): none does not exist"},
+		"discovery": {`{"discover": "My_App", "mdns": {"interface": "eth0", "disable_ipv6": true}}`, map[string]any{"discover": "my-app", "mdns-iface": "eth0"}, "disable_ipv6|changed to my-app:"},
+		"names":     {`{"event_handlers": ["user:my event,query:load=x", "user:a/b=y"]}`, map[string]any{"event-handler": []string{"user:my event,query:load=x", "user:a/b=y"}}, `invalid event name "my event"|invalid event name "a/b"`},
+		"interface": {`{"interface": "lo", "bind": "0.0.0.0:7"}`, map[string]any{"bind": "127.0.0.1:7"}, "interface (-iface): bind is set to 127.0.0.1:7,"},
 		"elsewhere": {`{"interface": "none-7", "discover": "a"}`, map[string]any{"discover": "a", "mdns-iface": "none-7"}, "interface (-iface): this host has no address on none-7: set `bind`"},
-		"secrets":   {`{"encrypt_key": "a2V5", "rpc_auth": "s3"}`, map[string]any{}, "encrypt_key (-encrypt): not needed|rpc_auth: make a client"},
+		"secrets":   {`{"encrypt_key": "a2V5", "rpc_auth": "s3"}`, map[string]any{}, "encrypt_key (-encrypt): not needed|rpc_auth: create a client"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, err := parseFirstValue([]byte(test.serf))

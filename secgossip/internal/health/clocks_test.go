@@ -34,15 +34,15 @@ func TestWarningChangesWhenAThirdClockDecides(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		expectLog := m.recordLog(t)
 		n.clocks, n.clockOffset = members.ClockView{Clocks: 2, Agree: 1}, time.Hour
-		expectLog(map[string]int{`WARN msg="clocks differ`: 1, "is wrong": 0})
+		expectLog(map[string]int{`WARN msg="clocks are out of sync`: 1, "is wrong": 0})
 		n.clocks = members.ClockView{Clocks: 3, Agree: 1, Offset: time.Hour}
-		expectLog(map[string]int{`WARN msg="the clock of this host is wrong`: 1, "clock of a node": 0, "right again": 0})
+		expectLog(map[string]int{`WARN msg="the clock of this host is wrong`: 1, "a host's clock": 0, "right again": 0})
 	})
 }
 
 func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		const warning, solved = `WARN msg="the clock of a node is wrong: b is 1h0m0s`, `the clock is right again" problem="the clock of a node`
+		const warning, solved = `WARN msg="a host's clock is wrong: b is 1h0m0s`, `the clock is right again" problem="a host's clock`
 		expectLog := m.recordLog(t)
 		n.clocks, n.clockOffset = members.ClockView{Clocks: 3, Agree: 2}, time.Hour
 		expectLog(map[string]int{warning: 1})

@@ -30,9 +30,9 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "nothing", change: func(*node, *Monitor) {}},
 		{name: "no keeper", change: func(n *node, _ *Monitor) { n.keeper = "" }, says: "no live keeper"},
 		{name: "no epoch", change: func(n *node, _ *Monitor) { n.epoch = 0 }, says: "no gossip key yet"},
-		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
+		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "gossip key 1 is overdue for rotation"},
 		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
-		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Clocks: 3, Agree: 1} }, says: "clocks differ"},
+		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Clocks: 3, Agree: 1} }, says: "clocks are out of sync"},
 		{name: "a full disk", change: func(_ *node, m *Monitor) {
 			m.config.Files.WriteFailures.RecordResult("journal", errors.New("no space"))
 		}, says: "journal (no space)", shared: true},

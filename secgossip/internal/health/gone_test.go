@@ -20,7 +20,7 @@ func TestEvictionEndsTheWarningAboutAnIssuer(t *testing.T) {
 		term := pki.Term{Signed: time.Now().Add(-pki.IssuerLife), Life: pki.IssuerLife}
 		n.b.Credential.Roles = []pki.Role{pki.RoleKeeper}
 		n.authorities = []pki.Description{{Class: "issuer", Name: "b", NotAfter: time.Now(), Term: term}}
-		m.expectProblem(t, "before the eviction", "issuing CAs of keepers end")
+		m.expectProblem(t, "before the eviction", "issuing keys need renewal")
 		m.config.Members = evictedMembers{n}
 		m.expectProblem(t, "after the eviction", "")
 	})
