@@ -2,6 +2,8 @@ package problem
 
 import (
 	"slices"
+
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // ForLaptop returns the fix for a home that has a client and no node. A fix names the commands for a host, because
@@ -14,6 +16,18 @@ func (f Fix) ForLaptop() Fix {
 		}
 		if line := findLaptopCommand(part.Text); line != "" {
 			f[i] = Part{line, true, ""}
+		}
+	}
+	return f
+}
+
+// SelectHost returns the fix with --node added to each command that would otherwise show the runs of another host.
+func (f Fix) SelectHost(host string) Fix {
+	f = slices.Clone(f)
+	for i, part := range f {
+		words := parseCommandLine(part.Text).words
+		if part.IsCommand && slices.Equal(words, []string{"secgossip", "handlers", "runs"}) {
+			f[i].Text += " --node " + shell.Quote(host)
 		}
 	}
 	return f

@@ -4,7 +4,7 @@ package problem
 var (
 	SettingsInvalid = declare(Declaration{
 		Code: "settings-invalid", Severity: Critical,
-		Cause: "the settings contain a mistake",
+		Cause: "the settings are invalid",
 	})
 	NotSetUp = declare(Declaration{
 		Code: "not-set-up", Severity: Critical,

@@ -102,7 +102,7 @@ var (
 			Here("secgossip handlers runs"), Here("secgossip reload")),
 	})
 	ValueSpoiled = ValueFailed.withWording(Declaration{
-		Text:  "value {1} may be partly replaced: a later event's run failed ({2})",
+		Text:  "value {1} may be half replaced: the run failed for a later event ({2})",
 		Cause: "a rollout step or another event failed or was interrupted, and the agent will not retry it",
 		Fix: Do("check each host with {}, then roll back with {} or deploy again",
 			Here("secgossip get {1}"), Here(RollbackCommand("{1}"))),
@@ -124,7 +124,7 @@ var (
 	})
 	ValueOvertaken = ValueNotRun.withWording(Declaration{
 		Text:  "value {1} is not completed: a later event has replaced it on this host",
-		Cause: "new hosts will still receive the value",
+		Cause: "events do not change the stored value, so new hosts will still receive it",
 		Fix:   Do("compare with {}, then set the right value", Here("secgossip get {1}")),
 	})
 	ValueRunning = declare(Declaration{

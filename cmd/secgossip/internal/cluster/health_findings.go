@@ -90,8 +90,7 @@ func nameHostInProblems(problems []*secgossipv1.Problem, node string) {
 				p.Next, p.Commands = "on "+node+": "+p.GetNext(), nil
 			}
 		}
-		p.Next = strings.ReplaceAll(p.GetNext(), problem.Here("secgossip handlers runs").String(),
-			problem.Here("secgossip handlers runs --node {1}", host).String())
+		p.Next = problem.ParseReleasedFix(p.GetNext()).SelectHost(host).String()
 	}
 }
 

@@ -186,7 +186,7 @@ func checkHost(p contents, before, after facts) (isFinal bool, err error) {
 }
 
 func newMembersError(p contents, fact string) error {
-	return problem.New(fmt.Errorf("%w: version %s is running, but %s", session.ErrNotReached, p.version, fact),
+	return problem.New(fmt.Errorf("version %s is running, but %s%.0w", p.version, fact, session.ErrNotReached),
 		"run {} on that host before you upgrade any more hosts", problem.OnOther("secgossip doctor"))
 }
 

@@ -86,8 +86,8 @@ func (r *rootRevocation) checkPlanIsComplete(former []*secgossipv1.Revocation) e
 		isPlanned := func(line rootplan.Line) bool { return line.Kind != "client" && line.Name == one.GetName() }
 		if r.isTarget(one.GetKeeper()) && !one.GetClient() && !slices.ContainsFunc(r.plan, isPlanned) {
 			return problem.New(
-				fmt.Errorf("this would cancel the revocation of %q by %s, "+
-					"because that revocation is missing from the records",
+				fmt.Errorf("this would let %q back in: %s revoked it, "+
+					"but the records used for this plan do not include that revocation",
 					one.GetName(), r.req.GetName()),
 				"nothing was revoked; run {} without the root key, "+
 					"or use --via with a host whose records are up to date. After a theft, use --since",
@@ -198,8 +198,8 @@ func (r *rootRevocation) warnOfReturnedKeepers(former []*secgossipv1.Revocation)
 		if hasBan(former, pki.KindNode, name) {
 			verb = secgossip.VerbBan
 		}
-		r.e.Warn("{} had revoked keeper {}, which is now valid again. To lock it out again, run {}. "+
-			"That also locks out any newer host with the same name", r.req.GetName(), term.SafeText(name),
+		r.e.Warn("keeper {} is valid again, because its revocation by {} no longer applies. To lock it out, run {}. "+
+			"That also locks out any newer host with the same name", term.SafeText(name), r.req.GetName(),
 			problem.Here("secgossip {1} node {2}", verb, term.SafeText(name)).Map(r.addRootFlags))
 	}
 }

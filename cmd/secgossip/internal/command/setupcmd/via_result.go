@@ -103,8 +103,8 @@ func checkHost(ctx context.Context, e *cli.Env, laptop via.Laptop, setup via.Set
 	switch {
 	case result.StartCommand != "":
 	case !result.HasJoined:
-		return problem.New(fmt.Errorf("%w: %s is running, but cannot reach any other host",
-			session.ErrNotReached, setup.Node),
+		return problem.New(fmt.Errorf("%s is running, but cannot reach any other host%.0w",
+			setup.Node, session.ErrNotReached),
 			gossipPortHint+", then run the command again")
 	case isAgent:
 		if err := agentlist.Check(ctx, e, laptop.Home, []homedir.Agent{result.Agent})[0]; err != nil {

@@ -111,7 +111,7 @@ func (f *memberFilter) compileFilter() error {
 			return fmt.Errorf("%w: --tag %w", session.ErrUsage, err)
 		}
 		if _, twice := f.tagREs[name]; twice {
-			return fmt.Errorf("%w: --tag %q is given twice", session.ErrUsage, name)
+			return fmt.Errorf("%w: --tag %q is specified twice", session.ErrUsage, name)
 		}
 		if f.tagREs[name], err = wholeMatch("--tag "+name, expression); err != nil {
 			return err
