@@ -49,9 +49,9 @@ func CheckTarget(place string) error {
 	name, ok := strings.CutPrefix(place, srvPrefix)
 	switch {
 	case ok && (name == "" || len(name) > 255 || strings.ContainsAny(name, " \t\n:/")):
-		return fmt.Errorf("%q: want %sNAME, the name of SRV records", place, srvPrefix)
+		return fmt.Errorf("%q: expected %sNAME, the name of SRV records", place, srvPrefix)
 	case !ok && !isAddress(withoutZone(place)):
-		return fmt.Errorf("%.64q: want HOST, HOST:PORT, %sNAME or %s/PATH", place, srvPrefix, execPrefix)
+		return fmt.Errorf("%.64q: expected HOST, HOST:PORT, %sNAME or %s/PATH", place, srvPrefix, execPrefix)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func checkProvider(place string) error {
 	program, arguments, _ := ParseProviderTarget(place)
 	switch {
 	case !strings.HasPrefix(program, "/"):
-		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program",
+		return fmt.Errorf("%q: expected %s/PATH [ARGUMENT...], the absolute path of a program",
 			targetName(place), execPrefix)
 	case len(place) > maxCommand || len(arguments) > maxArguments:
 		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all",
@@ -85,7 +85,7 @@ func ParseAddresses(output []byte) ([]string, error) {
 		if !isAddress(text) {
 			bad++
 			if first == nil {
-				first = fmt.Errorf("line %d: %.64q: want HOST or HOST:PORT", number, text)
+				first = fmt.Errorf("line %d: %.64q: expected HOST or HOST:PORT", number, text)
 			}
 			continue
 		}

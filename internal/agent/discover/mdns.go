@@ -24,7 +24,7 @@ type Neighbours struct {
 // CheckDiscoverName returns an error if name cannot be used in an mDNS service name.
 func CheckDiscoverName(name string) error {
 	if name == "" || len(name) > 40 {
-		return fmt.Errorf("%q: want a name of 1 to 40 characters", name)
+		return fmt.Errorf("%q: expected a name of 1 to 40 characters", name)
 	}
 	for _, c := range name {
 		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {

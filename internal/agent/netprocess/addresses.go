@@ -198,11 +198,12 @@ func explainListenError(flag string, addr netip.AddrPort, err error) error {
 
 func portInUseError(flag string, addr netip.AddrPort) *problem.Problem {
 	return problem.CannotListen.Wrap(fmt.Errorf("address %s is already in use%.0w", addr, syscall.EADDRINUSE),
-		"another agent may be running here; stop it, or name another address by --{}", flag)
+		"another agent may be running here; stop it, or specify another address with --{}", flag)
 }
 
 func portDeniedError(flag string, addr netip.AddrPort, err error) error {
 	return problem.CannotListen.Wrap(fmt.Errorf("address %s: %w", addr, err),
-		"the agent drops root privileges before it listens: name a port from 1024 on by --{}, or allow that port for "+
-			"all users: {}", flag, problem.Here("sysctl net.ipv4.ip_unprivileged_port_start={1}", addr.Port()))
+		"the agent drops root privileges before it listens: specify a port above 1023 with --{}, "+
+			"or allow that port for all users: {}",
+		flag, problem.Here("sysctl net.ipv4.ip_unprivileged_port_start={1}", addr.Port()))
 }

@@ -26,7 +26,7 @@ func (p *process) banner() string {
 		text += fmt.Sprintf("    %15s: %s\n", row[0], row[1])
 	}
 	if out := p.node.ShutOut(); out != nil { // stored by an earlier run
-		text += fmt.Sprintf("\n==> WARNING: %s.\n    Next: %s\n", out.Error(), out.Hint())
+		text += fmt.Sprintf("\n==> WARNING: %s.\n    hint: %s\n", out.Error(), out.Hint())
 	}
 	return text + "\n==> Log data will now stream in as it occurs:\n\n"
 }

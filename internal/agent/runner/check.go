@@ -46,8 +46,8 @@ func Check(home homedir.Home, chosen settings.Settings, programs []settings.Fold
 func checkStateDir(home homedir.Home, setting string) error {
 	dir := home.StateDir(setting)
 	if by := homedir.Home(dir).LockedBy(); dir != home.DefaultStateDir() && by != "" && by != home.LockedBy() {
-		return problem.New(fmt.Errorf("another agent is running with %s: process %s", dir, by),
-			"two homes cannot share a state directory: name another by --state-dir")
+		return problem.New(fmt.Errorf("another agent is already using %s: process %s", dir, by),
+			"two homes cannot share a state directory: specify another with --state-dir")
 	}
 	return nil
 }

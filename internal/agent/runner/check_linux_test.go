@@ -17,7 +17,7 @@ func TestCheckRefusesTheStateDirectoryOfARunningAgent(t *testing.T) {
 	lock, err := homedir.Home(dir).Lock()
 	check(t, err)
 	defer lock.Close()
-	if err := checkStateDir(at, dir); err == nil || !strings.Contains(err.Error(), "another agent is running with "+dir) {
+	if err := checkStateDir(at, dir); err == nil || !strings.Contains(err.Error(), "another agent is already using "+dir) {
 		t.Errorf("got %v, want that it is in use", err)
 	}
 	check(t, checkStateDir(at, ""))

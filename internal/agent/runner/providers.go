@@ -151,7 +151,7 @@ func lastBytes(text []byte, limit int) []byte { return text[max(0, len(text)-lim
 // addMissingProgramHint adds a hint to a "file does not exist" error from package handler.
 func addMissingProgramHint(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return problem.New(err, "name a program that exists, by its absolute path")
+		return problem.New(err, "specify the absolute path of an existing program")
 	}
 	return err
 }

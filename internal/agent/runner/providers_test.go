@@ -166,7 +166,7 @@ func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
 	for i := range link.MaxProviders + 1 {
 		values = values.Add("retry-join", fmt.Sprintf("exec:/%d", i))
 	}
-	if _, err := values.Parse(); err == nil || !strings.Contains(err.Error(), "at most 16") || !strings.Contains(err.Error(), "join: \"exec:sh\"") {
+	if _, err := values.Parse(); err == nil || !strings.Contains(err.Error(), "the limit is 16") || !strings.Contains(err.Error(), "join: \"exec:sh\"") {
 		t.Errorf("got %v, want errors for the number of providers and for the relative path", err)
 	}
 	// Join addresses from a client or an invitation never run a program.

@@ -82,7 +82,7 @@ type Proxy struct {
 var ErrInvalidAllowEntry = errors.New("not a command that changes state")
 
 // ErrAddress is returned if the listen address is not a loopback address with a port.
-var ErrAddress = errors.New("want a loopback address with a port, as in 127.0.0.1:7374")
+var ErrAddress = errors.New("expected a loopback address with a port, as in 127.0.0.1:7374")
 
 // New returns a Proxy, or ErrInvalidAllowEntry if config.Allow is invalid.
 func New(config Config) (*Proxy, error) {
@@ -110,7 +110,7 @@ func New(config Config) (*Proxy, error) {
 		case slices.Contains(changing, name):
 			p.allowedCommands[name] = true
 		default:
-			return nil, fmt.Errorf("%q: %w: want %s or %s",
+			return nil, fmt.Errorf("%q: %w: expected %s or %s",
 				name, ErrInvalidAllowEntry, strings.Join(changing, ", "), AllowAll)
 		}
 	}
