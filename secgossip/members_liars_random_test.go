@@ -288,6 +288,9 @@ func (c *cluster) runWithLiars(count int) {
 		t.Errorf("a dead member is found after %v, want at most 1.5 times %v", found, usual)
 	}
 	t.Logf("%d liars sent %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
+	// Ten real outages cause true warnings about mortal, also without liars. They would last for an hour.
+	mortal.stop()
+	all[0].evictKeyOf(mortal)
 	c.wantEvictionEndsInfluence(all[0], liars...)
 }
 
