@@ -51,9 +51,9 @@ type Env struct {
 }
 
 // PrepareFor sets the fields that depend on the selected command. Call it after the flags are parsed.
-func (e *Env) PrepareFor(cmd *cobra.Command) {
+func (e *Env) PrepareFor(cmd *cobra.Command, args []string) {
 	e.isForCluster = isClusterCommand(cmd)
-	e.neededGrants = listNeededGrants(cmd)
+	e.neededGrants = listNeededGrants(cmd, args)
 	if cmd.Flags().Changed("timeout") {
 		e.DialTimeout, _ = time.ParseDuration(cmd.Flag("timeout").Value.String()) // the flag is valid
 	}

@@ -22,14 +22,14 @@ var commandGrants = map[string][]rpcauth.Grant{
 }
 
 // listNeededGrants returns the grants that cmd needs, or nil if its command line does not determine them.
-func listNeededGrants(cmd *cobra.Command) []rpcauth.Grant {
-	command, name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), cmd.Flags().Arg(0)
-	isName := rpcauth.CheckEventName(name) == nil // a name is never a glob
+func listNeededGrants(cmd *cobra.Command, args []string) []rpcauth.Grant {
+	command := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	isName := len(args) > 0 && rpcauth.CheckEventName(args[0]) == nil // a name is never a glob
 	switch {
 	case isName && (command == "event" || command == "set" || command == "unset"):
-		return []rpcauth.Grant{rpcauth.EventGrant(name)}
+		return []rpcauth.Grant{rpcauth.EventGrant(args[0])}
 	case isName && command == "query":
-		return []rpcauth.Grant{rpcauth.QueryGrant(name)}
+		return []rpcauth.Grant{rpcauth.QueryGrant(args[0])}
 	case command == "evict" && cmd.Flags().Changed("list"):
 		return commandGrants["members"]
 	}

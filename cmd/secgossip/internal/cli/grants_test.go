@@ -22,7 +22,7 @@ func TestCommandLineDeterminesTheNeededGrants(t *testing.T) {
 		if err := cmd.ParseFlags(words[1:]); err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(listNeededGrants(cmd)); got != want {
+		if got := fmt.Sprint(listNeededGrants(cmd, cmd.Flags().Args())); got != want {
 			t.Errorf("%s: got %s, want %s", line, got, want)
 		}
 	}
