@@ -59,7 +59,8 @@ func (r roster) findMember(name pki.Name) (cluster.Member, error) {
 		return cluster.Member{}, problem.New(errors.New("it was evicted"), "remove it from the host list")
 	}
 	return cluster.Member{}, problem.New(errors.New("the cluster has no host with this name"),
-		"correct or remove its line in the host list, or invite the host with {}",
+		"correct or remove its line in the host list, or invite the host with {}. "+
+			"If it is already enrolled, start its agent",
 		problem.Here("secgossip invite {1} --via HOST", name))
 }
 

@@ -116,7 +116,9 @@ func (s *schedule) summarizeVisits() (missing []string, failure error) {
 		case failure == nil:
 			failure = v.err
 		default:
-			s.e.Warn("{}: also failed: {}", v.host.Label(), term.SafeText(v.err.Error()))
+			for line := range strings.SplitSeq(v.err.Error(), "\n") {
+				s.e.Warn("{}: also failed: {}", v.host.Label(), term.SafeText(line))
+			}
 		}
 	}
 	untried := s.choice.hosts[len(s.visits):]

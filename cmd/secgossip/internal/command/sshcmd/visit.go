@@ -62,7 +62,11 @@ func visitMembers(e *cli.Env, c *hostChoice, known roster, visit visitFunc) (mis
 		return missing, problem.New(errors.New("all hosts were skipped"),
 			"fix the problems above and run the command again")
 	}
-	return missing, session.SilentNodesError(lists.Convert(missing, term.SafeText),
+	if len(missing) == 0 {
+		return missing, nil
+	}
+	names := strings.Join(lists.Convert(missing, term.SafeText), ", ")
+	return missing, problem.New(fmt.Errorf("some hosts were skipped: %s%.0w", names, session.ErrNotReached),
 		"the other hosts are done. Fix the problems above and run the command again")
 }
 
