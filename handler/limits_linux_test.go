@@ -108,7 +108,11 @@ func TestRunNamesTheSettingOfTheLimitThatItHasReached(t *testing.T) {
 			spec := everyEvent(row.line)
 			spec.Settings = row.own
 			r := runConfig(t, Config{Specs: []Spec{spec}}, Event{Kind: KindUser, Name: "x"})
-			if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, "raise its `"+setting+"`") {
+			want := "raise its `" + setting + "`"
+			if setting == "timeout" {
+				want = "timed out after 1s; raise this handler's `timeout`"
+			}
+			if notes := strings.Join(r.Notes, "\n"); !strings.Contains(notes, want) {
 				t.Errorf("exit %d, %v, %s: notes %q", r.ExitCode, r.Err, r.Stderr, notes)
 			}
 		})
