@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
@@ -47,6 +49,9 @@ func TestActionWithAUserRunsInBash(t *testing.T) {
 func TestActionRunsAsItsUserOrNotAtAll(t *testing.T) {
 	a := newOwnAction(t, "echo $(id -un) $(id -G) $PWD > /dev/stderr")
 	a.User = "daemon"
+	// The child changes its user while it shares this process's memory, so the kernel makes both undumpable. Later
+	// tests would then need CAP_SYS_PTRACE, which root lacks in a container.
+	defer unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0)
 	r := a.runAsChild(t.Context())
 	if os.Geteuid() != 0 {
 		if r.Ending != NotStarted || !strings.Contains(r.Outcome.Problem, "the agent must be root") {
