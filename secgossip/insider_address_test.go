@@ -19,7 +19,7 @@ func TestForwarderCannotMoveTheAddressOfAMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, liar := c.startThree()
 		var held atomic.Pointer[[]byte]
-		liar.node.transport.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+		liar.awaitIdleTransport().HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 			if from.Name == "b" {
 				held.Store(new(bytes.Clone(must(wire.ParseForward(payload))(t).Datagram)))
 			}

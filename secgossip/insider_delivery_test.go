@@ -21,7 +21,7 @@ func TestMemberCannotFetchTheAnswerOfAnotherMember(t *testing.T) {
 		const text = "for the origin only"
 		answerQueries(func(*host, Query) string { return text }, b)
 		var hasRead atomic.Bool
-		liar.node.transport.HandlePackets(func(_ *guard.Peer, _ wire.PacketType, payload []byte) error {
+		liar.awaitIdleTransport().HandlePackets(func(_ *guard.Peer, _ wire.PacketType, payload []byte) error {
 			if bytes.Contains(payload, []byte(text)) {
 				hasRead.Store(true)
 			}
@@ -70,7 +70,7 @@ func TestCopyOfAMemberDoesNotMisdirectThePull(t *testing.T) {
 // fireWithLostCopy loses the first packet from the origin to a host. If hasCopy is true, the liar forwards the event
 // under its own origin signature.
 func (c *cluster) fireWithLostCopy(origin, to, liar *host, hasCopy bool, raw []byte, fire func()) {
-	liar.node.transport.HandleItems(func(*guard.Peer, wire.PacketType, [][]byte) {}, wire.PacketEvents,
+	liar.awaitIdleTransport().HandleItems(func(*guard.Peer, wire.PacketType, [][]byte) {}, wire.PacketEvents,
 		wire.PacketRepair)
 	c.net.BlockUDP(origin.addr.Addr(), to.addr.Addr())
 	fire()
@@ -127,7 +127,7 @@ func TestFirstMemberHidesNoMissedEvent(t *testing.T) {
 			b.start().join(a)
 			first.start().join(a)
 			if kind == "empty log" {
-				first.node.transport.HandleStreams(func(conn net.Conn, _ *guard.Peer) error {
+				first.awaitIdleTransport().HandleStreams(func(conn net.Conn, _ *guard.Peer) error {
 					_, _, _ = wire.ReadFrame(conn, wire.FrameHistoryRequest)
 					return wire.WriteFrame(conn, wire.FrameRepair, nil)
 				}, wire.PurposeHistory)

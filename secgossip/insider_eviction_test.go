@@ -73,7 +73,7 @@ func (h *host) hideRevocations(from *host) {
 		Revocations: hiddenRevocations{n.revocations}, Checker: n.failureReports, Owner: dispatcher{n},
 	})
 	// This handler stands for the packets that h drops.
-	from.node.transport.HandleItems(func(*guard.Peer, wire.PacketType, [][]byte) {}, wire.PacketRevocations)
+	from.awaitIdleTransport().HandleItems(func(*guard.Peer, wire.PacketType, [][]byte) {}, wire.PacketRevocations)
 }
 
 // Threat K23: the keeper reaches b only through d.

@@ -58,7 +58,7 @@ func TestIndirectProbesOfTheReceiverAreLimited(t *testing.T) {
 			all := c.startHosts(3)
 			a, liar := all[0], all[2]
 			var answers atomic.Int64
-			liar.node.transport.HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error {
+			liar.awaitIdleTransport().HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error {
 				answers.Add(1)
 				return nil
 			}, wire.PacketGossip)
@@ -89,9 +89,9 @@ func TestFloodOfAMemberSuppressesNoValue(t *testing.T) {
 			client := c.client("memo", "event:*")
 			client.setValue(a, "deploy", "v1")
 			time.Sleep(5 * time.Second)
-			liar.node.transport.HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error { return nil },
+			liar.awaitIdleTransport().HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error { return nil },
 				wire.PacketValue, wire.PacketValuesDigest, wire.PacketView)
-			liar.node.transport.HandleStreams(func(conn net.Conn, _ *guard.Peer) error {
+			liar.awaitIdleTransport().HandleStreams(func(conn net.Conn, _ *guard.Peer) error {
 				_, index, _ := wire.ReadFrame(conn, wire.FrameValueIndex)
 				_ = wire.WriteFrame(conn, wire.FrameValueIndex, index)
 				return wire.WriteFrame(conn, wire.FrameValues, nil)

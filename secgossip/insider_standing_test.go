@@ -49,7 +49,7 @@ func TestSpoiledRefutationFailsNoMember(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			c.net.SetDelay(time.Millisecond, time.Millisecond)
 			probed := make(chan struct{}, 1)
-			liar.node.transport.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+			liar.awaitIdleTransport().HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 				gossip := must(wire.ParseGossip(payload))(t)
 				liar.node.failureReports.AddEvidence(gossip.Evidence)
 				for _, m := range must(guard.CheckPacket(gossip.Packet, ""))(t) {
@@ -62,7 +62,7 @@ func TestSpoiledRefutationFailsNoMember(t *testing.T) {
 				}
 				return nil
 			}, wire.PacketGossip)
-			liar.node.transport.HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error { return nil },
+			liar.awaitIdleTransport().HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error { return nil },
 				wire.PacketVouch)
 			// Each refutation extends the next probe of a, which the liar leaves unanswered.
 			for i := range uint32(8) {
@@ -115,7 +115,7 @@ func TestWithheldClaimOfAnEarlierRunFailsNoMember(t *testing.T) {
 			liar.start().join(a)
 			c.settle()
 			var withheld atomic.Pointer[[]byte]
-			liar.node.transport.HandlePackets(func(_ *guard.Peer, _ wire.PacketType, payload []byte) error {
+			liar.awaitIdleTransport().HandlePackets(func(_ *guard.Peer, _ wire.PacketType, payload []byte) error {
 				for _, raw := range must(wire.ParseGossip(payload))(t).Evidence {
 					if claim, err := wire.ParseClaim(raw); err == nil && claim.Incarnation == 1<<30+2 {
 						withheld.Store(&raw)

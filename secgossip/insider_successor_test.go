@@ -38,7 +38,7 @@ func TestReplacedKeyDoesNotSpeakAsItsSuccessor(t *testing.T) {
 			successor := c.successorOf(former).start().join(a)
 			time.Sleep(2 * time.Minute)
 			var accepted atomic.Int64
-			a.node.transport.HandlePackets(func(from *guard.Peer, _ wire.PacketType, _ []byte) error {
+			a.awaitIdleTransport().HandlePackets(func(from *guard.Peer, _ wire.PacketType, _ []byte) error {
 				if from.Key() == successor.signingKey() {
 					accepted.Add(1)
 				}

@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
 // The files insider_*_test.go test the guards against a hacked member. Each test with such a member ends with
@@ -129,6 +131,12 @@ func (c *cluster) wantIdleTraffic(when string, hosts []*host) {
 			c.t.Errorf("%s: %s rose by %d for each host in 30 s, want at most %d", when, name, got, limit)
 		}
 	}
+}
+
+// awaitIdleTransport returns the transport as soon as no goroutine reads its handlers, so that a test can replace them.
+func (h *host) awaitIdleTransport() *transport.Transport {
+	synctest.Wait()
+	return h.node.transport
 }
 
 // inSubtest is like inBubble, but the test continues after a failure.

@@ -256,7 +256,6 @@ func TestHostThatCannotObtainTheValuesReportsIt(t *testing.T) {
 		c.settle()
 		c.client("alice", "event:*").setValue(k, "deploy", "v1")
 		k.crash()
-		a.node.revocations.Learn(c.signRevocation(a, evictionOf(k, 0)))
 		a.crash() // before it signs the value again
 		time.Sleep(time.Second)
 		b.node.revocations.Learn(c.signRevocation(a, evictionOf(k, 0)))
