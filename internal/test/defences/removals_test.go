@@ -206,7 +206,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "K17", effect: "revocations by the root key do not count first",
-		file: "secgossip/internal/epochs/revocations.go", test: "TestRootRevocationSurvivesALaterKeeperRevocation",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestWhichRevocationsCount",
 		old: "a.isByRoot != b.isByRoot",
 		new: "false",
 	},

@@ -153,7 +153,7 @@ var defences = map[string]string{
 		"TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid TestRevokedKeeperCannotAlterAcceptedToken " +
 		"TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper TestStoredCredentialEndsWithItsKeeper",
 	"K17": "TestDiallerIgnoresTheRefusalOfAReplacedNode " +
-		"TestDiallerDoesNotBelieveARevokedNode " +
+		"TestDiallerDoesNotBelieveARevokedNode TestWhichRevocationsCount " +
 		"TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation " +
 		"TestEvictionByTheRootKeyStaysFinal TestBansOfItsNamesDoNotDisableTheRootKey",
 	"K18": "TestEndedKeyChangesNothing " +
