@@ -139,7 +139,12 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			if got := lines(logB, said); len(got) == 0 || !strings.Contains(got[0], "offset="+off.String()) {
 				t.Errorf("%v off: b logs %q, want how far d is ahead", off, got)
 			}
-			if want := fmt.Sprintf("other hosts cannot reach this host because their clocks are %v ahead of it", -off); !slices.Contains(d.problemTexts(), want) {
+			side := "behind"
+			if off < 0 {
+				side = "ahead of"
+			}
+			want := fmt.Sprintf("other hosts cannot reach this host because their clocks are %v %s it", off.Abs(), side)
+			if !slices.Contains(d.problemTexts(), want) {
 				t.Errorf("%v off: d lists %q, want %q", off, d.problemTexts(), want)
 			}
 			b.awaitProblems("then", time.Second, "no answer from d")

@@ -4,7 +4,7 @@ package problem
 var (
 	ClockWrong = declare(Declaration{
 		Code: "clock-wrong", Severity: Critical, Kind: Clock, Key: "clock",
-		Text:  "the clock of this host is wrong: most other hosts are {1} ahead of it",
+		Text:  "the clock of this host is wrong: most other hosts are {1} it",
 		Cause: "the clock is not synchronized",
 		Fix:   Do("sync that host's clock: {}", Here("timedatectl set-ntp true")),
 	})
@@ -16,14 +16,14 @@ var (
 	})
 	ClockIsolates = declare(Declaration{
 		Code: "clock-isolates", Severity: Critical, Kind: Clock, Key: "untimely", IsUnshared: true,
-		Text:  "other hosts cannot reach this host because their clocks are {1} ahead of it",
+		Text:  "other hosts cannot reach this host because their clocks are {1} it",
 		Cause: "either the clock of this host is wrong, or the other hosts' clocks are",
 		Fix: Do("sync this host's clock: {}. If it is already correct, sync the clocks on the other hosts",
 			Here("timedatectl set-ntp true")),
 	})
 	MemberClockWrong = declare(Declaration{
 		Code: "member-clock-wrong", Severity: Critical, Kind: Clock, Key: "clock of {1}", IsUnshared: true,
-		Text: "a host's clock is wrong: {1} is {2} ahead of this host",
+		Text: "a host's clock is wrong: {1} is {2} this host",
 		Fix:  Do("sync that host's clock: {}", Here("timedatectl set-ntp true")),
 	})
 )

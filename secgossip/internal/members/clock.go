@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
@@ -131,15 +132,8 @@ func (c *Clock) Check() error {
 	if !view.IsOff() {
 		return nil
 	}
-	return fmt.Errorf("%w: %d of %d clocks in the cluster are %v %s it; set it and try again", ErrWrongClock,
-		view.Clocks-view.Agree, view.Clocks, view.Offset.Abs().Round(time.Second), aheadOrBehind(view.Offset))
-}
-
-func aheadOrBehind(offset time.Duration) string {
-	if offset < 0 {
-		return "behind"
-	}
-	return "ahead of"
+	return fmt.Errorf("%w: %d of %d clocks in the cluster are %s it; set it and try again", ErrWrongClock,
+		view.Clocks-view.Agree, view.Clocks, problem.DescribeOffset(view.Offset))
 }
 
 // IsPeerClockCorrect reports whether a member's clock is close to the cluster time. It also returns true if either time

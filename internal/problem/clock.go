@@ -1,0 +1,12 @@
+package problem
+
+import "time"
+
+// DescribeOffset compares two clocks for a message, as in "5m0s ahead of" or "5m0s behind".
+func DescribeOffset(ahead time.Duration) string {
+	distance := ahead.Abs().Round(time.Second).String()
+	if ahead > 0 {
+		return distance + " ahead of"
+	}
+	return distance + " behind"
+}
