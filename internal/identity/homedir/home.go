@@ -172,5 +172,8 @@ var ErrNotForKeeper = errors.New("not allowed on a keeper")
 // ErrExists is returned if an operation would overwrite an existing home or identity.
 var ErrExists = errors.New("already set up")
 
+// ErrLocked is returned if another process holds the lock of a folder. The name of the folder follows its text.
+var ErrLocked = errors.New("another agent is already using")
+
 // ErrInterrupted is returned if an operation was cancelled before it changed anything.
 var ErrInterrupted = errors.New("interrupted; nothing was created")

@@ -36,7 +36,7 @@ func (h Home) Lock() (*os.File, error) {
 	}
 	folder.Close()
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = fmt.Errorf("another agent is already using %s", h)
+		err = fmt.Errorf("%w %s", ErrLocked, h)
 		if pid := h.LockedBy(); pid != "" {
 			err = fmt.Errorf("%w: process %s", err, pid)
 		}

@@ -14,7 +14,7 @@ import (
 func (h Home) Lock() (*os.File, error) {
 	lock, err := lockFolder(string(h))
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, problem.New(fmt.Errorf("another agent is already using %s", h),
+		return nil, problem.New(fmt.Errorf("%w %s", ErrLocked, h),
 			"stop that agent first, or specify another home with --home")
 	}
 	return lock, err

@@ -89,8 +89,10 @@ func Apply(home homedir.Home, order Order, agent Agent) (Report, error) {
 		return Report{}, err
 	}
 	lock, err := lockOf(folder).Lock()
-	if err != nil {
+	if errors.Is(err, homedir.ErrLocked) {
 		return Report{}, problem.New(fmt.Errorf("another apply is changing %s", folder), "run the command again later")
+	} else if err != nil {
+		return Report{}, err
 	}
 	defer lock.Close()
 	s := staging{home: folder, rename: os.Rename}
