@@ -90,6 +90,9 @@ func NewInviteCmd(e *cli.Env) *cobra.Command {
 				if err := prepareSharedInvitation(&order.Invitation, args, client); err != nil {
 					return err
 				}
+				if len(grants) > 0 {
+					e.Warn("ignoring --grant: this invitation is for hosts, and only clients have grants")
+				}
 				return printInvitations(cmd.Context(), e, order, []pki.Name{""})
 			}
 			var names []pki.Name
