@@ -73,7 +73,8 @@ var (
 	AddressHeld = CannotListen.withWording(Declaration{
 		Text:  "{1}",
 		Cause: "{2}, is listening on that address",
-		Fix:   Do("stop it with {}, or choose another address with --{4}", Here("kill {3}")),
+		Fix: Do("choose another address with --{4}. Or, if you no longer need that program, stop it with {}",
+			Here("kill {3}")),
 	})
 	OtherUsersHome = BadPermissions.withWording(Declaration{
 		Text: "{1} belongs to user {2}, but you are running as root",
