@@ -200,7 +200,8 @@ func TestPayloadStaysWhileItsEventWaitsForTheDisk(t *testing.T) {
 			fire()
 		}
 		space()
-		time.Sleep(2 * persist.RetryEvery)
+		// The next write is up to 1.5 times RetryEvery away. The last payload has no room before that write.
+		time.Sleep(2*persist.RetryEvery + events.PullRetryMax)
 		wantEventDigests(t, want, b)
 
 		// The accepted events no longer hold their payloads.
