@@ -163,6 +163,6 @@ func printInvitationList(e *cli.Env, answer *secgossipv1.ListInvitationsResponse
 					term.SafeText(invitation.Inviter),
 				}
 			}))
-		fmt.Fprintln(w, "\nTo close an invitation, run `secgossip evict ID`.")
+		fmt.Fprintln(w, "\n"+e.Hint("To close an invitation, run {}.", problem.Here("secgossip evict ID")))
 	})
 }

@@ -222,14 +222,15 @@ func printInvitationUsage(e *cli.Env, view invitationView) {
 	if _, isTerminal := term.TerminalOf(e.Stdout); isTerminal && view.Hosts <= 1 {
 		fmt.Fprint(e.Stderr, "Run `secgossip enroll` on the invited machine and paste the invitation. ")
 	}
+	closeHint := e.Hint("To close it early, run {}", problem.Here("secgossip evict {1}", view.ID))
 	switch {
 	case view.Hosts > 1:
 		fmt.Fprintf(e.Stderr, "Run `secgossip enroll` on each host and paste the invitation. "+
-			"It expires at %s and is good for %d new hosts. Anyone who has it can add a host. To close it early, "+
-			"run `secgossip evict %s`\n", ends, view.Hosts, view.ID)
+			"It expires at %s and is good for %d new hosts. Anyone who has it can add a host. %s\n",
+			ends, view.Hosts, closeHint)
 	case time.Until(view.ExpiresAt) > enroll.Life:
-		fmt.Fprintf(e.Stderr, "This single-use invitation expires at %s. Anyone who has it can use it. "+
-			"To close it early, run `secgossip evict %s`\n", ends, view.ID)
+		fmt.Fprintf(e.Stderr, "This single-use invitation expires at %s. Anyone who has it can use it. %s\n",
+			ends, closeHint)
 	default:
 		fmt.Fprintf(e.Stderr, "This single-use invitation expires at %s.\n", ends)
 	}
