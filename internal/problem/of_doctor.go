@@ -73,8 +73,9 @@ var (
 	AddressHeld = CannotListen.withWording(Declaration{
 		Text:  "{1}",
 		Cause: "{2}, is listening on that address",
-		Fix: Do("choose another address with --{4}. Or, if you no longer need that program, stop it with {}",
-			Here("kill {3}")),
+		Fix: Do("if you start the agent with --{4}, put that address in config.yaml too, because this check "+
+			"cannot see the agent's flags. Otherwise, set {4} to a free address there. "+
+			"If you no longer need the other program, stop it with {}", Here("kill {3}")),
 	})
 	OtherUsersHome = BadPermissions.withWording(Declaration{
 		Text: "{1} belongs to user {2}, but you are running as root",

@@ -63,7 +63,7 @@ func delegatedCgroup() (*cgroups, error) {
 			return enterCgroup(root)
 		}
 	}
-	return nil, errors.New("systemd has delegated none (Delegate=pids memory)")
+	return nil, errors.New("systemd has not delegated a cgroup to the agent (Delegate=pids memory)")
 }
 
 // ownCgroup returns the folder of this process's cgroup, given the contents of /proc/self/cgroup and

@@ -63,7 +63,7 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 		"a process with a session of its own outlives its run: there is no process namespace and no cgroup")
 	add(layerScratch, c.isolation != noIsolation, fmt.Sprintf("%d MiB", c.permissions.Scratch>>20), "not limited: there is no mount namespace")
 	add(layerCgroup, c.newGroup != nil, "processes and memory of a run are limited as one",
-		fmt.Sprintf("memory is limited for each process alone: %v", c.cgroupErr))
+		fmt.Sprintf("memory is limited per process, not per run: %v", c.cgroupErr))
 	return list
 }
 
