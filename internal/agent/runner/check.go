@@ -46,7 +46,7 @@ func Check(home homedir.Home, chosen settings.Settings, programs []settings.Fold
 func checkStateDir(home homedir.Home, setting string) error {
 	dir := home.StateDir(setting)
 	if by := homedir.Home(dir).LockedBy(); dir != home.DefaultStateDir() && by != "" && by != home.LockedBy() {
-		return problem.New(fmt.Errorf("%w %s: process %s", homedir.ErrLocked, dir, by),
+		return problem.New(fmt.Errorf("another agent is already using %s: process %s", dir, by),
 			"two homes cannot share a state directory: specify another with --state-dir")
 	}
 	return nil
