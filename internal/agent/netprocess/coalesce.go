@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -219,9 +220,22 @@ func (c *eventCoalescer) mustFlushBefore(e secgossip.Event, now time.Time) bool 
 	return hasSameName || len(c.pendingEvents) > 0 && now.Sub(e.Issued) >= quiescentPeriod
 }
 
+// hasEventFromFuture reports whether e or a pending event is not valid yet, because the clock was set back after its
+// verification. The runner refuses such an event, so it must not replace a valid event.
+func (c *eventCoalescer) hasEventFromFuture(e secgossip.Event) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	limit := time.Now().Add(pki.Tolerance)
+	isFromFuture := func(e secgossip.Event) bool { return e.Issued.After(limit) }
+	return isFromFuture(e) || slices.ContainsFunc(c.pendingEvents, isFromFuture)
+}
+
 // addUserEvent queues e and drops the events of the same name that have an older Lamport time. If a newer event is
 // pending, addUserEvent drops e.
 func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
+	if c.hasEventFromFuture(e) {
+		c.flush()
+	}
 	c.mu.Lock()
 	newest, ok := c.latestLTime[e.Name]
 	var out []secgossip.Event

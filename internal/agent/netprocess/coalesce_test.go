@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -214,6 +215,22 @@ func TestCoalescingNeedsFlagAndEnoughLifetime(t *testing.T) {
 		if got := c.canCoalesce(secgossip.Event{Coalesce: row.coalesce, Expires: now.Add(row.life)}, now); got != row.want {
 			t.Errorf("coalesce %t, ends in %v: gathered %t, want %t", row.coalesce, row.life, got, row.want)
 		}
+	}
+}
+
+func TestEventFromTheFutureReplacesNoOtherEvent(t *testing.T) {
+	for lead, want := range map[time.Duration][]string{
+		pki.Tolerance:               {"1s deploy:ahead"},
+		pki.Tolerance + time.Second: {"0s deploy:before", "0s deploy:ahead", "1s deploy:after"},
+	} {
+		got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *eventCoalescer) {
+			add("deploy", 1, "before")
+			c.addUserEvent(secgossip.Event{
+				Name: "deploy", LTime: 9, Payload: []byte("ahead"), Coalesce: true, Issued: time.Now().Add(lead),
+			})
+			add("deploy", 2, "after")
+		})
+		wantDelivered(t, got, want...)
 	}
 }
 

@@ -277,6 +277,24 @@ func (s *step) restartWithEventFromFuture() {
 	s.recoverCluster()
 }
 
+// coalesceWithEventFromFuture corrects all clocks while coalescing holds an event, and fires another event of its name.
+//
+// Past fault: The first event replaced the second and was then refused as not yet valid, so neither ran.
+func (s *step) coalesceWithEventFromFuture() {
+	s.foundCluster(plainTraits(1, 1))
+	h := s.members[0]
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 2*time.Hour)
+	time.Sleep(detectionTime)
+	s.fireEvent(s.admin, h, s.newEvent("ship", filter{}), waitNone)
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	valid := s.newEvent("ship", filter{})
+	s.fireEvent(s.admin, h, valid, waitNone)
+	s.recoverCluster()
+	s.expectf("accepted events run", valid.hasBegunOn(h), "%s has not run the valid event", h.name)
+}
+
 // removeEpochWithClocksAhead removes an epoch while all clocks are ahead and a host is off. That host later rejects the
 // statement, so the keeper must rotate again.
 //
