@@ -3,6 +3,7 @@ package netprocess
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,7 +32,7 @@ func (l *latestEvents) note(name string, ltime uint64, payload []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, isKnown := l.byName[name]
-	if !reconcile.IsText(payload) || ltime < known.LTime {
+	if !reconcile.IsText(payload) || reconcile.IsPlausiblyNewer(known.LTime, ltime, time.Now()) {
 		return
 	}
 	if l.byName == nil {
