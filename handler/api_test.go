@@ -7,6 +7,7 @@ package handler_test
 import (
 	"context"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"log/slog"
 	"net/netip"
@@ -46,6 +47,7 @@ func _() {
 	var _ handler.Config = handler.Config{OnDelay: *new(func(queryID string, busy bool))}
 	var _ handler.Config = handler.Config{OnResult: *new(func(handler.Result))}
 	var _ handler.Config = handler.Config{Logger: *new(*slog.Logger)}
+	var _ handler.Config = handler.Config{AgentHome: *new(string)}
 	var _ int = handler.DefaultConcurrency
 	var _ int = handler.DefaultFileSize
 	var _ int = handler.DefaultMemory
@@ -204,6 +206,7 @@ func _() {
 	var _ handler.Spec = handler.Spec{Name: *new(string)}
 	var _ handler.Spec = handler.Spec{Settings: *new(handler.Settings)}
 	var _ handler.Spec = handler.Spec{LacksEntry: *new(bool)}
+	var _ handler.Spec = handler.Spec{AgentActions: *new(action.Definitions)}
 	var _ func(e handler.Event) bool = (*handler.Spec)(nil).Matches
 	var _ func() string = (*handler.Spec)(nil).String
 	var _ handler.Stats = handler.Stats{Handler: *new(int)}
