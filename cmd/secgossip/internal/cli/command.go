@@ -24,6 +24,11 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if !errors.As(err, &unknown) {
 		return wrong
 	}
+	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag follows an unknown subcommand
+		if err := cmd.ValidateArgs(cmd.Flags().Args()); err != nil {
+			return err
+		}
+	}
 	name, _, _ := strings.Cut(unknown.GetSpecifiedShortnames(), "=")
 	if cmd.Flags().Lookup(name) != nil {
 		return problem.New(wrong, "write the flag with two dashes: --{}", name)
@@ -32,6 +37,9 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if slices.ContainsFunc(cmd.Commands(), func(sub *cobra.Command) bool { return sub.Name() == flag }) {
 		return problem.New(wrong, "{} is a command, not a flag. See {}", flag,
 			problem.Here(cmd.CommandPath()+" {1} --help", flag))
+	}
+	if hint := hostFlagHint(cmd, flag); hint != nil {
+		return problem.New(wrong, "{}", hint)
 	}
 	if nearest := scalar.NearestWord(unknown.GetSpecifiedName(), flagNames(cmd)); nearest != "" {
 		return problem.New(wrong, "did you mean --{}? See {}", nearest, problem.Here(cmd.CommandPath()+" --help"))
@@ -129,6 +137,9 @@ func flagNames(cmd *cobra.Command) (names []string) {
 // a command with a similar name.
 func unknownCommandHint(cmd *cobra.Command, word string) problem.Fix {
 	help := problem.Here(cmd.CommandPath() + " --help")
+	if hint := synonymHint(cmd, word); hint != nil {
+		return problem.Do("{}. To list all commands, run {}", hint, help)
+	}
 	var candidates []problem.Fix
 	for _, group := range cmd.Commands() {
 		if below := Subcommand(group, word); below != nil && below.IsAvailableCommand() {

@@ -3,6 +3,7 @@ package pkiflag
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
@@ -30,6 +31,12 @@ func ClientRPC(e *cli.Env) string { return cmp.Or(e.RPCAddr, cli.DefaultRPC) }
 // ParseGrants parses the values of --grant. It returns a usage error if a value is invalid, or if the token of one of
 // the clients would be too long.
 func ParseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
+	for _, text := range texts {
+		if strings.Contains(text, ",") {
+			return nil, problem.New(fmt.Errorf("%w: --grant %.64q: expected a single grant", session.ErrUsage, text),
+				"use the flag once for each grant, as in --grant event:deploy --grant monitor")
+		}
+	}
 	grants, err := rpcauth.ParseGrants(texts)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --grant: %w", session.ErrUsage, err)
