@@ -62,6 +62,14 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		},
 		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "what was denied"},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "left 7 events unhandled", "`queue`"},
+		{
+			link.Handler{Record: &secgossipv1.Handler{Action: true, Dropped: 7}, LastDropped: now.UnixMicro()},
+			"left 7 events unhandled", "fire fewer events",
+		},
+		{
+			link.Handler{Record: &secgossipv1.Handler{Action: true}, Problem: &link.Error{Code: "handler-slow"}},
+			"is degraded", "fire fewer events",
+		},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
 	} {
 		all := handlerProblems(test.handler, func(name string) bool { return name == "deploy" }, now)

@@ -3,15 +3,12 @@ package service
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"connectrpc.com/connect/v2"
-	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
-	"github.com/secgossip/secgossip/internal/runs/question"
 )
 
 // Runner calls the runner, the process that runs the handlers.
@@ -53,68 +50,21 @@ func runnerUnavailableError(err error) error {
 	return connect.NewError(connect.CodeUnavailable, err.Error())
 }
 
-// maxListedRuns is the default and maximum number of listed runs. With 128 KiB of output per run, the response
-// fits into the 4 MiB that a client accepts.
-const maxListedRuns = link.DefaultRuns
-
-// ListRuns lists the latest handler runs, newest first.
-func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	return listRuns(s.Runner, req)
-}
-
-// AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns,
-// with shortened output.
-func AnswerRunsQuery(runner Runner, payload []byte) ([]byte, error) {
-	req, err := question.ParseRuns(payload)
-	if err != nil {
-		return nil, err
+// listJobs returns the jobs of this host. It omits programs and command lines, because they may contain secrets.
+func listJobs(handlers []link.Handler) *secgossipv1.JobList {
+	list := new(secgossipv1.JobList)
+	for _, h := range handlers {
+		job := &secgossipv1.Job{
+			Filters: h.Record.GetFilters(), User: h.Record.GetUser(),
+			Action: h.Record.GetAction(), Argument: h.Record.GetArgument(),
+		}
+		// The record of a handler without a name has the spec as its name, and the spec contains the command line.
+		if h.Record.GetName() != h.Spec {
+			job.Name = h.Record.GetName()
+		}
+		list.Jobs = append(list.Jobs, job)
 	}
-	answer, err := listRuns(runner, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, run := range answer.GetRuns() {
-		run.Stdout, run.StdoutOmitted = shortenOutput(run.GetStdout(), run.GetStdoutOmitted())
-		run.Stderr, run.StderrOmitted = shortenOutput(run.GetStderr(), run.GetStderrOmitted())
-	}
-	return proto.Marshal(answer)
-}
-
-// maxQueryOutput limits stdout and stderr of each run in AnswerRunsQuery, in bytes, so that 20 runs fit into a
-// query response of 1 MiB.
-const maxQueryOutput = 8 << 10
-
-// shortenOutput cuts output to maxQueryOutput bytes by removing its middle. It adds the number of removed
-// bytes to omitted.
-func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
-	more := len(output) - maxQueryOutput
-	if more <= 0 {
-		return output, omitted
-	}
-	return slices.Concat(output[:maxQueryOutput/2], output[len(output)-maxQueryOutput/2:]), omitted + uint64(more)
-}
-
-func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.RunsRequest{
-		Limit:   int(min(req.GetLimit(), maxListedRuns)),
-		EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing(),
-	}
-	if ask.Limit == 0 {
-		ask.Limit = maxListedRuns
-	}
-	out := new(secgossipv1.ListRunsResponse)
-	if len(ask.EventID) > link.MaxName || req.GetHandler() >= link.MaxHandlers {
-		return out, nil // there is no such event or handler
-	}
-	if req.Handler != nil {
-		ask.Handler = int(req.GetHandler())
-	}
-	runs, err := runner.ListRuns(ask)
-	if err != nil {
-		return nil, runnerUnavailableError(err)
-	}
-	out.Runs = runs
-	return out, nil
+	return list
 }
 
 // Reload asks the runner to reload the agent's settings and identity, and returns the changes.

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Runs asks hosts for their latest runs with the output. It needs the grant monitor.
+// Runs asks hosts for their latest runs with the output, or for their jobs. It needs the grant monitor.
 type Runs struct {
 	Nodes  []string
 	Filter *secgossipv1.ListRunsRequest
@@ -29,8 +29,8 @@ func ParseRuns(payload []byte) (*secgossipv1.ListRunsRequest, error) {
 }
 
 // ParseAnswer implements Question.
-func (Runs) ParseAnswer(payload []byte) ([]*secgossipv1.Run, error) {
+func (Runs) ParseAnswer(payload []byte) (*secgossipv1.ListRunsResponse, error) {
 	answer := new(secgossipv1.ListRunsResponse)
 	err := proto.Unmarshal(payload, answer)
-	return answer.GetRuns(), err
+	return answer, err
 }

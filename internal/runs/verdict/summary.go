@@ -44,15 +44,22 @@ type complaint struct {
 	exit Exit
 	text string // {hosts} stands for the names of the hosts, and {text} for Subject.Text
 	hint problem.Fix
+
+	hintAfterOutput problem.Fix // replaces hint if Subject.IsExplained reports true; usually nil
 }
 
 // complain returns a complaint. Each {} in hint stands for the next command.
 func complain(exit Exit, text, hint string, commands ...any) *complaint {
-	return &complaint{exit, text, problem.Do(hint, commands...)}
+	return &complaint{exit: exit, text: text, hint: problem.Do(hint, commands...)}
 }
 
 func (c complaint) asFailure() *complaint {
 	c.exit = Failure
+	return &c
+}
+
+func (c complaint) withHintAfterOutput(hint string) *complaint {
+	c.hintAfterOutput = problem.Do(hint)
 	return &c
 }
 
@@ -62,6 +69,9 @@ type Subject struct {
 	Node       string      // the host for the commands in a hint; empty for a placeholder
 	Name, Text string      // only for a value
 	SetAgain   problem.Fix // command that sets the value again
+
+	// IsExplained reports whether the command has printed all that its client may read about a failure. It may be nil.
+	IsExplained func(node string) bool
 }
 
 // Summary is the result of a command on all hosts. Text and Hint are empty after a Success.
@@ -96,10 +106,14 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 
 // Hint returns the advice of the command for a host in a state, or nil if the state needs none.
 func (c Command) Hint(about Subject, s State) problem.Fix {
-	if found := table[s].complaints[c]; found != nil {
-		return found.hint.With(about.ID, about.Name, about.SetAgain, cmp.Or(about.Node, "NAME"))
+	found := table[s].complaints[c]
+	switch {
+	case found == nil:
+		return nil
+	case found.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(about.Node):
+		return found.hintAfterOutput
 	}
-	return nil
+	return found.hint.With(about.ID, about.Name, about.SetAgain, cmp.Or(about.Node, "NAME"))
 }
 
 // Exit returns the class of the command's exit code for a host in a state.

@@ -15,7 +15,9 @@ import (
 // isClusterCommand reports whether cmd may use any agent of the client.
 func isClusterCommand(cmd *cobra.Command) bool {
 	name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
-	return slices.Contains(session.ClusterCommands, name) || name == "handlers runs" && cmd.Flags().Changed("node")
+	return slices.Contains(session.ClusterCommands, name) ||
+		(name == "handlers runs" && cmd.Flags().Changed("node")) ||
+		(name == "handlers" && cmd.Flag("all").Value.String() == "true")
 }
 
 // reportSkippedAgents makes the session print a warning whenever it skips one of its agents.
