@@ -26,21 +26,18 @@ const minKeyDigits = 8
 
 // showLikelyCommand prints the last line about an unknown name.
 func (c *revokeCommand) showLikelyCommand(view revokedView) {
-	next := problem.Do("Find the name with {}.", c.suggestList())
+	next := problem.Do("Find the name with {}.", problem.Here("secgossip pki list"))
 	if _, err := pki.ParseName(view.SimilarName); err == nil { // a host must not put a flag into the command
 		next = problem.Do("Did you mean {}?", c.buildCommandFor(view.SimilarName))
+	}
+	if rpcauth.IsInvitation(c.req.GetName()) {
+		next = problem.Do("If another keeper created this invitation, it will still be closed. "+
+			"To check, run {} against that keeper.", problem.Here("secgossip invite --list"))
 	}
 	if c.e.JSON {
 		c.e.Warn("nothing known was locked out. {}", next)
 	}
 	c.e.PrintText("Nothing known was locked out. %s", c.e.LocalizeHint(next))
-}
-
-func (c *revokeCommand) suggestList() problem.Fix {
-	if rpcauth.IsInvitation(c.req.GetName()) {
-		return problem.Here("secgossip invite --list")
-	}
-	return problem.Here("secgossip pki list")
 }
 
 // buildCommandFor returns the user's command with a similar name. If the name is the same, the kind was wrong.
