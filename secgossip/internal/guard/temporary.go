@@ -1,7 +1,9 @@
 package guard
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/secgossip/secgossip/pki"
 )
@@ -26,3 +28,15 @@ func (r *Roster) Withhold(peers []*Peer) {
 
 // SharedPeers returns the nodes whose records are sent to other members. The caller must not modify the slice.
 func (r *Roster) SharedPeers() []*Peer { return r.getValidPeers().shared }
+
+// IsShared reports whether SharedPeers contains the node with this key hint.
+func (r *Roster) IsShared(hint [8]byte) bool {
+	peer := r.GetByKeyHint(hint)
+	if peer == nil {
+		return false
+	}
+	_, found := slices.BinarySearchFunc(r.SharedPeers(), peer, func(a, b *Peer) int {
+		return cmp.Compare(a.Name, b.Name)
+	})
+	return found
+}
