@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math/big"
 	"os/exec"
 	"os/user"
 	"slices"
@@ -110,6 +111,9 @@ func isNumber(name string) bool {
 // lookUpEntry returns the count fields of an entry. If there is no such entry, it returns the error unknown. If
 // getent times out or prints an invalid entry, the error wraps unknown and adds that reason.
 func (p getentProgram) lookUpEntry(database, name string, count int, unknown error) ([]string, error) {
+	if id, isID := new(big.Int).SetString(strings.TrimSpace(name), 10); isID && !isNumber(id.String()) {
+		return nil, unknown // getent keeps only 32 bits, and would return root for 4294967296
+	}
 	line, err := p.runGetent(database, name)
 	if err != nil {
 		return nil, fmt.Errorf("%w (%w)", unknown, err)

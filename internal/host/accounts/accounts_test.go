@@ -86,3 +86,12 @@ func TestGroupsOfADirectoryUserAreFound(t *testing.T) {
 		t.Errorf("got %v (%v), want %v", got, err, want)
 	}
 }
+
+// Threat L14.
+func TestNumericUserNeverWrapsAround(t *testing.T) {
+	for _, name := range []string{"4294967296", "+4294967296", " -4294967296"} {
+		if found, err := User(name); !IsUnknown(err) {
+			t.Errorf("%q: got %v and %v, want an unknown user", name, found, err)
+		}
+	}
+}
