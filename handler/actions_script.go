@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/parse/cmdline"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
@@ -49,11 +50,11 @@ func isInHome(path, home string) bool {
 // checkSiteScript returns an error unless the account can run the script. Threat L07: root opens the path, so no other
 // user may be able to redirect it. The interpreter may have any owner, as in the virtual environment of an application.
 func checkSiteScript(path string, account action.Account) error {
-	script, err := sandbox.OpenTrusted(path, os.Geteuid())
+	file, err := sandbox.OpenTrusted(path, os.Geteuid())
 	if err != nil {
 		return adviseMove(path, err)
 	}
-	script.Close()
+	file.Close()
 	if !hasAccess(account, path, canRead|canExecute) {
 		return problem.WithCommand(fmt.Errorf("user %q needs permission to read and execute %q", account.Name, path),
 			"chmod a+rx {1}", path)
@@ -90,7 +91,7 @@ type shellWord struct {
 
 // findFirstWord returns the name of the first command of a line. The result is zero unless that name is a fixed text.
 func findFirstWord(line string) shellWord {
-	file, err := parseShellSyntax(line)
+	file, err := cmdline.Parse(line)
 	if err != nil || len(file.Stmts) == 0 {
 		return shellWord{}
 	}
@@ -108,7 +109,7 @@ func findFirstWord(line string) shellWord {
 
 // listLiteralWords returns the fixed texts of a line without its comments. It returns nil for an invalid line.
 func listLiteralWords(line string) (words []string) {
-	file, err := parseShellSyntax(line)
+	file, err := cmdline.Parse(line)
 	if err != nil {
 		return nil
 	}
