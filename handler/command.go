@@ -21,11 +21,12 @@ import (
 // detectShell returns s with Shell set if Program is a command line, as Serf allows, and not a path. An
 // existing file is always a path. A single word that is not on the handlers' PATH is a path, too: the file is
 // mistyped or does not exist yet.
-func (s Spec) detectShell() Spec {
-	info, err := os.Stat(s.Program)
-	isFile := err == nil && !info.IsDir()
+func (h *hostChecks) detectShell(s Spec) Spec {
 	isCommand := strings.ContainsAny(s.Program, shellMetacharacters) || isOnPath(s.Program)
-	s.Shell = s.Shell || !isFile && isCommand
+	if isCommand && !s.Shell {
+		info, err := h.statFile(s.Program)
+		s.Shell = err != nil || info.IsDir()
+	}
 	return s
 }
 

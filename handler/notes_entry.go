@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
 // entryNotes returns the notes on the settings that allow the refused work of a run. If the handler has no entry yet,
@@ -53,11 +54,22 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 
 // actionGuideNote follows the entry for refused work. It has no action to paste, because an action has no sandbox.
 const actionGuideNote = `if this job needs no payload, you can run it as an action, without a sandbox; ` +
-	`first read "Turn a handler into an action" in docs/guides/handlers.md`
+	`first read "Turn a handler into an action" in docs/guides/actions.md`
 
-// couldStartAction reports whether e is an event or a query of a client, and has no payload.
+// argumentGuideNote replaces actionGuideNote for an event with a payload.
+const argumentGuideNote = "if the payload is a name from a fixed list, an IP address or a version, " +
+	"you can run this job as an action, without a sandbox; see " + action.ArgumentGuide
+
+func chooseGuideNote(e Event) string {
+	if len(e.Payload) > 0 {
+		return argumentGuideNote
+	}
+	return actionGuideNote
+}
+
+// couldStartAction reports whether e is an event or a query of a client.
 func (e Event) couldStartAction() bool {
-	return (e.Kind == KindUser || e.Kind == KindQuery) && e.Principal != "" && len(e.Payload) == 0
+	return (e.Kind == KindUser || e.Kind == KindQuery) && e.Principal != ""
 }
 
 // listRefusedSettings returns the settings for the network, the home and the limits that a run has lacked.

@@ -63,7 +63,7 @@ func TestCommandLinesAreDistinguishedFromPaths(t *testing.T) {
 		"uname": true, "/no/such/program x": true, "cat|wc": true, "mistyped.sh": false, "/bin/x>y": true, "~/x": true, "/bin/$x": true,
 		"/": false, "cat\t": true, "/a\nb": true,
 	} {
-		if got := (Spec{Program: text}).detectShell().Shell; got != want {
+		if got := newHostChecks().detectShell(Spec{Program: text}).Shell; got != want {
 			t.Errorf("%q: command line %v, want %v", text, got, want)
 		}
 	}

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/accounts"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/hang"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -114,12 +116,6 @@ func (who Account) checkDistinctFromHandlers(chosen settings.Settings) error {
 	if !who.isOtherUser {
 		return nil
 	}
-	for _, a := range chosen.ListActionsWithUser() {
-		if uid, _, err := lookUpUser(a.User); err == nil && uid == who.uid {
-			return problem.WithFix(fmt.Errorf("action %q: user %q runs the agent's network process, "+
-				"which could then control the action", a.Name, a.User), "choose another user")
-		}
-	}
 	usual := cmp.Or(chosen.HandlerDefaults.User, settings.DefaultHandlerUser)
 	var names []string
 	if len(chosen.Providers()) > 0 {
@@ -128,8 +124,31 @@ func (who Account) checkDistinctFromHandlers(chosen settings.Settings) error {
 	for _, spec := range chosen.Handlers {
 		names = append(names, cmp.Or(spec.Settings.User, usual))
 	}
-	for _, name := range names {
-		if uid, _, err := lookUpUser(name); err == nil && uid == who.uid {
+	actions := chosen.ListActionsWithUser()
+	for _, a := range actions {
+		names = append(names, a.User)
+	}
+	// A silent directory service must not delay the agent once for each job. getent has its own time limit, so
+	// abandoned lookups do not pile up.
+	var lookups hang.Group[string, int]
+	isShared := hang.Map(names, func(name string) bool {
+		uid, err := lookups.Do(name, func() (int, error) {
+			uid, _, err := lookUpUser(name)
+			return uid, err
+		})
+		if err != nil {
+			return name == chosen.AgentUser
+		}
+		return uid == who.uid
+	})
+	for _, a := range actions {
+		if isShared[slices.Index(names, a.User)] {
+			return problem.WithFix(fmt.Errorf("action %q: user %q runs the agent's network process, "+
+				"which could then control the action", a.Name, a.User), "choose another user")
+		}
+	}
+	for i, name := range names {
+		if isShared[i] {
 			return fmt.Errorf("user %q of a handler is the agent's too: it could reach the agent; name another as handler-user, as the handler's own user, or as agent-user", name)
 		}
 	}
