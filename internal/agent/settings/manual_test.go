@@ -52,6 +52,6 @@ func TestManualListsTheSettingsOfAHandler(t *testing.T) {
 }
 
 func TestManualListsTheSettingsOfAnAction(t *testing.T) {
-	listed := pages.FirstColumn(t, "../../../docs/reference/handlers.md", "## Actions")
+	listed := pages.FirstColumn(t, "../../../docs/reference/actions.md", "## Keys")
 	pages.Compare(t, "settings", listed, namesOf(new(actionEntry).keys()))
 }
