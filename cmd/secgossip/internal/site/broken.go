@@ -3,11 +3,13 @@ package site
 import (
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 )
 
 // An unchanged handler that was broken before causes only a note. Otherwise that handler would block each repair of
@@ -18,25 +20,39 @@ import (
 func (c comparison) excuseBrokenHandlers(
 	degraded map[string]string, mustTest bool, report *Report,
 ) (required []handler.Spec) {
-	for _, spec := range c.next.handlers {
-		title := c.titleOf(spec)
-		reason := degraded[link.TruncateText(title, link.MaxText)]
-		former, isUnchanged := c.findUnchanged(spec)
-		if isUnchanged && mustTest {
-			if _, err := c.former.testHandlers(c.home, former); err != nil {
-				reason = err.Error()
-			} else if _, err := c.next.testHandlers(c.home, spec); err != nil {
-				reason = "" // the changes break the handler
-			}
-		}
-		if isUnchanged && reason != "" {
+	reasons := make([]string, len(c.next.handlers))
+	slots.ForEach(slices.All(c.next.handlers), maxParallelTests, func(i int, spec handler.Spec) {
+		reasons[i] = c.findExcuse(spec, degraded, mustTest)
+	})
+	for i, spec := range c.next.handlers {
+		if reasons[i] != "" {
 			report.Notes = append(report.Notes,
-				fmt.Sprintf("%q is unchanged, and was already broken: %s", title, reason))
+				fmt.Sprintf("%q is unchanged, and was already broken: %s", c.titleOf(spec), reasons[i]))
 		} else {
 			required = append(required, spec)
 		}
 	}
 	return required
+}
+
+// maxParallelTests limits the handlers that are tested at once. Each test may wait for the same dead mount.
+const maxParallelTests = 16
+
+// findExcuse returns why an unchanged handler was broken before, or "".
+func (c comparison) findExcuse(spec handler.Spec, degraded map[string]string, mustTest bool) string {
+	former, isUnchanged := c.findUnchanged(spec)
+	if !isUnchanged {
+		return ""
+	}
+	if mustTest {
+		if _, err := c.former.testHandlers(c.home, former); err != nil {
+			return err.Error()
+		}
+		if _, err := c.next.testHandlers(c.home, spec); err != nil {
+			return "" // the changes break the handler
+		}
+	}
+	return degraded[link.TruncateText(c.titleOf(spec), link.MaxText)]
 }
 
 // findUnchanged returns the former handler that has the same settings and programs as a next handler.
