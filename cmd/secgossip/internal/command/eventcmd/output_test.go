@@ -44,10 +44,11 @@ func TestJobsOfAHostileHostStayText(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 500, "/canary") {
 		var out bytes.Buffer
 		showJobGroups(&out, []cluster.JobGroup{{Nodes: []string{text}, Jobs: []cluster.Job{
-			{Name: text, Filters: []string{text}, User: text, IsAction: true, Argument: cluster.ArgumentRule{Type: text}},
+			{Name: text, Filters: []string{text}, User: text},
+			{IsAction: true, Argument: cluster.ArgumentRule{Type: text}},
 			{IsAction: true, Argument: cluster.ArgumentRule{Type: "choice", Choices: []string{text}}},
 		}}}, 0)
-		const lines = 4
+		const lines = 5
 		if strings.ContainsFunc(strings.Replace(out.String(), "\n", "", lines), unicode.IsControl) {
 			t.Errorf("%q: got %q, want %d lines without control characters", text, out.String(), lines)
 		}
