@@ -54,8 +54,13 @@ func (t *Tracker) advanceCase(ctx context.Context, c *openCase, all enrollments.
 	if len(stolen) > 0 {
 		var revoked secgossip.Revoked
 		revoked, err = t.config.Node.RevokeAll(ctx, BuildRequests(stolen, t.filterUsable(all), c.Reason, time.Now()))
+		// A confirmation of this pass does not prove that a keeper has the earlier revocations.
+		unconfirmed := withoutNames(keepers, confirmed)
+		confirmed = slices.DeleteFunc(revoked.Confirmed, func(name string) bool {
+			return slices.Contains(unconfirmed, keeper{name})
+		})
 		// Any keeper may have served these identities, so the case begins again.
-		keepers, confirmed = t.listOtherKeepers(), revoked.Confirmed
+		keepers = t.listOtherKeepers()
 	}
 	doubtful = t.filterUsable(doubtful.Merge(stolen...)) // a stolen identity remains if its eviction has failed
 	t.update(func() {

@@ -61,6 +61,7 @@ func samples() []sample {
 		callSample(&RunsRequest{Limit: 20, EventID: "00", Handler: -1}),
 		callSample(new(ReloadRequest)),
 		callSample(new(ConfirmTrust)),
+		callSample(&ConfirmRequest{Raw: raw}),
 		callSample(&Discover{Provider: 1}),
 		callSample(&Invite{Raw: raw}),
 		callSample(&Enroll{Raw: raw, InUse: "web-2 is alive"}),
