@@ -39,6 +39,7 @@ var randomChecks = []string{
 	"honest clients stay accepted", "honest hosts stay members", "one epoch is in use", "old epochs are removed",
 	"trust lists end all clients", "the root key is replaced", "thieves are evicted or named", "honest guests stay",
 	"protected runs are signed", "refused runs are reported", "listed clients run", "reloads succeed", rotationsAreTrue,
+	revocationsAreHeld, trustListsAreHeld,
 
 	"agents keep running", "agents stop", "files survive crashes",
 }

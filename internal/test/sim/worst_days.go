@@ -96,9 +96,10 @@ func (s *step) signTrustList() {
 			h.eviction = &eviction{world: s.world, isComplete: true} // the list omits the temporary hosts
 		}
 	}
-	r := next.runCommand("", withRootKey("evict", stolen.name, "--stay", strings.Join(names, ","))...)
+	r := next.runCommand("", withRootKey("--json", "evict", stolen.name, "--stay", strings.Join(names, ","))...)
 	s.sayf("%s signs a trust list: %v", next.name, r)
 	s.checkExitCode("evict --stay", r, exitSilent)
+	s.checkConfirmedTrustList(next, r)
 	e.confirmedAt[next] = time.Now()
 	for _, v := range s.values { // the list ends all values
 		v.changes = append(v.changes, &change{isUnset: true, isAccepted: true, client: s.admin, begunAt: time.Now()})

@@ -32,6 +32,11 @@ type Machine struct {
 	// HasCurrentEpoch reports whether the primary epoch of the running agent covers all its revocations.
 	HasCurrentEpoch func() bool
 
+	// ListRevocations and TrustListDigest return the state of the latest agent. A command would take time, in which
+	// that state could change.
+	ListRevocations func() []Revocation
+	TrustListDigest func() [32]byte
+
 	network    *Network
 	processes  []*Process
 	lastSentAt map[netip.AddrPort]time.Time // the mappings of the NAT
@@ -56,6 +61,12 @@ type Process struct {
 	signals  chan<- os.Signal
 	files    map[int]*file
 	sockets  map[int]io.Closer
+}
+
+// Revocation holds some fields of a revocation, with their names in the output of commands.
+type Revocation struct {
+	Verb, Kind, Name string
+	Issued           time.Time
 }
 
 // Current returns the process of the calling goroutine, or nil for a goroutine of the simulator.
