@@ -21,6 +21,7 @@ type sources struct {
 }
 
 type memberSources struct {
+	peer               *guard.Peer
 	advertisedPrefixes []netip.Prefix
 	lastSource         netip.Prefix // source of the last authenticated traffic; zero: none yet
 }
@@ -48,6 +49,7 @@ func (s *sources) updateFromRecord(peer *guard.Peer) {
 	for _, source := range prefixes.advertisedPrefixes {
 		s.decrementLocked(source)
 	}
+	prefixes.peer = peer
 	prefixes.advertisedPrefixes = prefixes.advertisedPrefixes[:0]
 	for _, endpoint := range peer.Record.Endpoints {
 		source := slots.SourceOf(endpoint.Addr())
@@ -60,6 +62,21 @@ func (s *sources) updateFromRecord(peer *guard.Peer) {
 func (s *sources) forgetSource(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.forgetLocked(name)
+}
+
+// forgetRevoked removes the sources of revoked nodes, so that they get no reserved slots (threat N08).
+func (s *sources) forgetRevoked(isRevoked func(*guard.Peer) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, prefixes := range s.members {
+		if isRevoked(prefixes.peer) {
+			s.forgetLocked(name)
+		}
+	}
+}
+
+func (s *sources) forgetLocked(name pki.Name) {
 	prefixes := s.members[name]
 	if prefixes == nil {
 		return
