@@ -24,5 +24,6 @@
 // cluster secret that keepers replace regularly. A keeper is a node that may issue and revoke identities.
 //
 // Failure detection uses an unmodified hashicorp/memberlist on top of this package's encrypted transport. The
-// node checks each report about another member before memberlist receives it.
+// node checks each report about another member before memberlist receives it. These checks read memberlist's private
+// packet format, so keep memberlist at the version in this module's go.mod. `go get -u` may raise that version.
 package secgossip
