@@ -18,6 +18,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/evictions"
@@ -51,6 +52,7 @@ type process struct {
 	renewNow      chan struct{} // wakes the renewer of this node's certificate
 	syncNow       chan struct{} // wakes syncEnrollmentsLoop
 	identityStore storedIdentity
+	joinStartedAt time.Time // when Join was called
 
 	dispatcher  callDispatcher // routes RPC calls to the service
 	rpc         *rpc.Listener  // TLS listener of rpcPort
