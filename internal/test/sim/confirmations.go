@@ -82,8 +82,10 @@ func (s *step) delayReportsPastTrustList() {
 	internet.BlockUDP(h.Addr, next.Addr)
 	s.callAgent(s.admin, stolen, "keys", "rotate")
 	time.Sleep(time.Second)
+	stolen.cutPower()
 	s.cutOffDuring(h, func() {
-		time.AfterFunc(12*time.Second, func() {
+		// The packets arrive after the time limit of a sync, and before the keeper removes their epoch.
+		time.AfterFunc(11*time.Second, func() {
 			for _, d := range late {
 				internet.Inject(d)
 			}
