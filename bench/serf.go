@@ -85,8 +85,13 @@ func (s *serf) kill(agent int) error {
 	return err
 }
 
-func (s *serf) revive(ctx context.Context, agent int) (err error) {
-	s.agents[agent], err = s.startAt(ctx, s.agents[agent])
+func (s *serf) revive(ctx context.Context, agent int) error {
+	a := s.agents[agent]
+	started, err := s.startAt(ctx, a)
+	if started != nil {
+		a.cmd = started.cmd
+		a.caller = cmp.Or(started.caller, a.caller) // kill and stop need a client, even after an error
+	}
 	return err
 }
 
