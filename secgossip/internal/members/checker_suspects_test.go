@@ -84,6 +84,18 @@ func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 	}
 }
 
+func TestOverloadedNodeSendsASuspicionOnlyToTheSuspect(t *testing.T) {
+	inBubble(t, "abde", func(t *testing.T, c *cluster) {
+		b := c.nodes["b"]
+		b.isOverloaded.Store(true)
+		before := b.untrackedCount.Load()
+		b.updateSuspicions(must(guard.CheckPacket(newSuspicion("d", "a", 1), "a"))(t), false)
+		if got := b.untrackedCount.Load() - before; got != 1 {
+			t.Errorf("sent %d packets, want 1", got)
+		}
+	})
+}
+
 // Threat C02: refused connections count only while the suspicion is open, and only if both dials are refused.
 func TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice(t *testing.T) {
 	refuseFor := func(d time.Duration) func(b *node) {

@@ -16,7 +16,7 @@ func TestLostProbeTriggersAPathCheck(t *testing.T) {
 		name := a.peerOf(b).Name
 		exchangePackets(a, b, 10)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		a.handshakes.record(name, time.Second)
+		a.handshakes.record(name, time.Second, nil)
 		for range 2 {
 			a.ReportAck(name)
 			first, second := a.ReportLostProbe(name, time.Second), a.ReportLostProbe(name, time.Second)
@@ -29,7 +29,7 @@ func TestLostProbeTriggersAPathCheck(t *testing.T) {
 		if there != wire.RouteTCP || back == wire.RouteTCP {
 			t.Errorf("the routes are %v and %v, want TCP only from a to b", there, back)
 		}
-		a.handshakes.record(name, time.Second)
+		a.handshakes.record(name, time.Second, nil)
 		if !a.ReportLostProbe(name, time.Second) {
 			t.Error("got no ping on a blocked path, want a ping")
 		}
@@ -48,8 +48,8 @@ func TestLostProbeTriggersAPathCheck(t *testing.T) {
 func TestSlowHandshakeStopsPingsFor30Seconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var times handshakeTimes
-		times.record("a", time.Minute)
-		times.record("b", time.Minute)
+		times.record("a", time.Minute, nil)
+		times.record("b", time.Minute, nil)
 		time.Sleep(30 * time.Second)
 		if isMemberSlow, isHostSlow := times.findSlow("a", time.Second); isMemberSlow || isHostSlow {
 			t.Errorf("the member is slow: %t, and the host: %t; want neither", isMemberSlow, isHostSlow)
@@ -71,7 +71,7 @@ func TestOneSlowMemberStopsNoPingsToOtherMembers(t *testing.T) {
 		{"c", 0, "b"},
 		{"a", 0, ""},
 	} {
-		times.record(step.member, step.duration)
+		times.record(step.member, step.duration, nil)
 		var slow pki.Name
 		for _, name := range []pki.Name{"a", "b", "c"} {
 			if isMemberSlow, isHostSlow := times.findSlow(name, time.Second); isMemberSlow || isHostSlow {
