@@ -46,3 +46,25 @@ func (w *world) verifyTCPPaths(at *host) error {
 	}
 	return nil
 }
+
+// loseLoneEvent loses all datagrams for a moment while an event is fired in a quiet cluster.
+//
+// Past fault: No later event revealed the loss, so hosts ran the event seconds late.
+func (s *step) loseLoneEvent() {
+	s.foundCluster(plainTraits(4, 1))
+	time.Sleep(2 * time.Minute)
+	e := s.newEvent("work", filter{})
+	e.payload = fmt.Sprint(e.number) // a large payload would need a download
+	loss := s.beginPeriod(impaired, nil)
+	s.network.Internet.SetLossRate(1)
+	s.fireEvent(s.admin, s.members[0], e, waitNone)
+	time.Sleep(100 * time.Millisecond)
+	s.network.Internet.SetLossRate(0)
+	loss.endPeriod()
+	time.Sleep(700 * time.Millisecond)
+	for _, h := range s.members {
+		s.expectf("lone events arrive within a second", len(h.runs[runKey{"work", e.number}]) == 1,
+			"%s has not started %d", h.name, e.number)
+	}
+	s.recoverCluster()
+}
