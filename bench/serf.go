@@ -138,7 +138,8 @@ func (s *serf) startAt(ctx context.Context, where *serfAgent) (*serfAgent, error
 	args := []string{"agent", "-node=" + name, "-bind=" + a.bind, "-rpc-addr=" + a.rpc, "-keyring-file=" + ring,
 		"-snapshot=" + filepath.Join(s.folder, name+".snapshot"), "-profile=" + cmp.Or(s.setup.serfProfile, "lan")}
 	if len(s.agents) > 0 {
-		args = append(args, "-retry-join="+s.agents[0].bind)
+		// With the default interval, an agent that starts just before the first agent would wait for 30 s.
+		args = append(args, "-retry-join="+s.agents[0].bind, "-retry-interval=1s")
 	}
 	if s.setup.handlers {
 		program, notes := filepath.Join(s.folder, name+".sh"), filepath.Join(s.folder, name+".notes")
