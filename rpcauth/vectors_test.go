@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// The example events in docs/internals/protocol.md equal the output of this package for the documented inputs, and they
+// The example events in docs/internals/transport.md equal the output of this package for the documented inputs, and they
 // verify.
 func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	c := newCluster(t, "prod")
@@ -25,7 +25,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	}))))
 	large := bytes.Repeat([]byte("x"), 1000)
 	digest := sha256.Sum256(large)
-	text, err := os.ReadFile("../docs/internals/protocol.md")
+	text, err := os.ReadFile("../docs/internals/transport.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-# Builds the packages for a tag, and attaches them to a draft release. CONTRIBUTING.md has the steps of a release.
+# Builds the packages for a tag, and attaches them to a draft release. See docs/internals/releases.md.
 name: release
 on:
   push:

@@ -14,7 +14,7 @@ import (
 
 func TestAuditListsEachInputFromOtherNodes(t *testing.T) {
 	t.Chdir(manualFolder)
-	const page = "internals/audit.md"
+	const page = "internals/inputs.md"
 	for heading, inCode := range map[string][]string{
 		"### Packet types":     listWireTypes(t, "Packet"),
 		"### Frames":           listWireTypes(t, "Frame"),

@@ -18,7 +18,7 @@ import (
 	"testing"
 )
 
-// This file opens the vectors using only the rules in section 4 of docs/internals/protocol.md, to show that the
+// This file opens the vectors using only the rules in section 4 of docs/internals/transport.md, to show that the
 // document is complete. It must not import any package of this module.
 
 type document struct {
