@@ -20,7 +20,7 @@ const (
 	hostEvicted    excuse = "stolen.md: Within a second, the other hosts refuse its keys"
 	clientEvicted  excuse = "stolen.md: Every host listed as `confirmed` now refuses alice"
 	issuerEvicted  excuse = "evict.md: so it lists their hosts only after the renewal."
-	signerRevoked  excuse = "identities.md: **Signatures of a revoked issuer** are refused, whenever they were made."
+	signerRevoked  excuse = "identities.md: **Signatures of a revoked issuer** are refused, whenever they were created."
 	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
 	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
 	eventHeldUp    excuse = "order.md: for a missing event or payload, and then continues without it."
