@@ -40,7 +40,7 @@ func TestRunThatAKillCutShortIsReportedOnce(t *testing.T) {
 		config := left.config(spec, make(chan Result, 1))
 		config.Logger = slog.New(slog.NewTextHandler(log, nil))
 		r := launch(t, config)
-		got := strings.Count(log.String(), "was cut short when the agent was killed, and is not repeated\" handler=slow event=user:deploy event_id=0a\n")
+		got := strings.Count(log.String(), "was interrupted when the agent was killed, and will not run again\" handler=slow event=user:deploy event_id=0a\n")
 		if got != want {
 			t.Errorf("start %d names it %d times, want %d: %s", start+1, got, want, log)
 		}
@@ -76,7 +76,7 @@ func TestManyRunsThatWereCutShortAreSummedUp(t *testing.T) {
 	if got := strings.Count(log.String(), "handler=slow event=\"\" event_id=b"); got != maxLoggedInterruptedRuns-1 {
 		t.Errorf("%d lines without content, want %d: %s", got, maxLoggedInterruptedRuns-1, log)
 	}
-	if !strings.Contains(log.String(), "more handler runs were cut short; `secgossip handlers runs` shows them\" count=5\n") {
+	if !strings.Contains(log.String(), "more handler runs were interrupted; to list them, run `secgossip handlers runs`\" count=5\n") {
 		t.Errorf("no summary: %s", log)
 	}
 	if got := len(r.History()); got != 15 {

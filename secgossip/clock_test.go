@@ -132,7 +132,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			if got := b.statuses(); got != "a alive, b alive, d failed" {
 				t.Errorf("%v off: b sees %s", off, got)
 			}
-			const said = "connections with a wrong time refused: set the clock"
+			const said = "refused connections with a wrong timestamp; check the clocks"
 			if got := lines(log, said); len(got) == 0 || !strings.Contains(got[0], "offset="+(-off).String()) {
 				t.Errorf("%v off: d logs %q, want how far others are ahead", off, got)
 			}

@@ -174,9 +174,9 @@ func TestNobodyWaitsForAMemberThatLeftForGood(t *testing.T) {
 		if got := a.statuses(); got != "a alive, b alive, d left" {
 			t.Errorf("a sees %q", got)
 		}
-		tried := len(lines(log, "node is still away", "node=d"))
+		tried := len(lines(log, "host is still unreachable", "node=d"))
 		time.Sleep(10 * time.Minute)
-		if got := len(lines(log, "node is still away", "node=d")); tried > 1 || got != tried {
+		if got := len(lines(log, "host is still unreachable", "node=d")); tried > 1 || got != tried {
 			t.Errorf("d was tried %d times, and %d more later on", tried, got-tried)
 		}
 		d.start()

@@ -234,7 +234,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 		log := b.keepEpochsInMemory()
 		b.start()
 		// b may already have fetched the epoch, so check in the log that it started without one.
-		if log.count("no gossip key yet: waiting for a member") != 1 {
+		if log.count("no gossip key yet; waiting to fetch it") != 1 {
 			t.Fatalf("b did not log that it waits, once:\n%s", log.buffer.String())
 		}
 		time.Sleep(5 * time.Second)

@@ -35,8 +35,8 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 		settings settings.Settings
 	}{
 		"the address is not on this host":           {newHome(t), loopback.Settings("bind=192.0.2.1")},
-		"the clock of this host is behind":          {behind, loopback.Settings()},
-		"another agent is running with this home: ": {running, loopback.Settings()},
+		"this host's clock is behind":               {behind, loopback.Settings()},
+		"another agent is running with this home; ": {running, loopback.Settings()},
 	} {
 		signals := make(chan os.Signal, 1)
 		reader, log := io.Pipe()

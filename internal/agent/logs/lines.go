@@ -74,7 +74,7 @@ func (l *Lines) queueLocked(line []byte) {
 // dropNoticeLocked returns a log line with the number of dropped lines, and resets the count.
 func (l *Lines) dropNoticeLocked() []byte {
 	var line bytes.Buffer
-	slog.New(slog.NewTextHandler(&line, nil)).Warn("lines of the log are missing here: its reader was too slow",
+	slog.New(slog.NewTextHandler(&line, nil)).Warn("log lines were dropped here, because the reader was too slow",
 		"count", l.droppedCount)
 	l.droppedCount = 0
 	return line.Bytes()

@@ -43,7 +43,7 @@ func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 		_, _ = io.WriteString(log, "and on\n")
 		log.Close()
 		got := reader.text.String()
-		before, after, gap := strings.Cut(got, "lines of the log are missing here")
+		before, after, gap := strings.Cut(got, "log lines were dropped here")
 		kept := strings.Count(before, line)
 		if !gap || kept < written/2 || kept == written || !strings.HasSuffix(after, "and on\n") {
 			t.Errorf("%d of %d lines came, and then %q", kept, written, after)

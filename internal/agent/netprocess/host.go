@@ -29,7 +29,7 @@ func (p *process) listenHostSocket() {
 		p.hostPort.Listener, err = rpc.ListenHost(p.stateDir.Socket(), -1)
 	}
 	if err != nil {
-		p.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)
+		p.logger.Warn("cannot open the local socket, so commands on this host need a client", "error", err)
 	}
 }
 

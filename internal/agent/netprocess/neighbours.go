@@ -44,7 +44,7 @@ func (p *process) discoverNeighbours() {
 			err = local.announceNode(neighbours)
 		}
 		if local.announceReminder.IsDue(err, time.Now()) {
-			p.logger.Error("cannot announce this node by mDNS yet", "error", err)
+			p.logger.Error("cannot announce this host over mDNS yet", "error", err)
 		}
 		pause = mdnsQueryInterval
 		if neighbours.Iface == nil && p.settings.MDNSIface != "" {
@@ -99,7 +99,7 @@ func (d *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 		return
 	}
 	if d.queryReminder.IsDue(err, time.Now()) {
-		d.logger.Warn("cannot look for nodes by mDNS", "error", err)
+		d.logger.Warn("cannot discover hosts over mDNS", "error", err)
 	}
 	met := d.liveAddresses()
 	found = slices.DeleteFunc(found, func(address string) bool { return slices.Contains(met, address) })
@@ -109,7 +109,7 @@ func (d *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 	answered, err := d.node.Join(d.ctx, found)
 	if d.joinReminder.IsDue(err, time.Now()) {
 		// This is not fatal, because any host on the local network can announce an address.
-		d.logger.Warn("cannot join a node found by mDNS", "error", err)
+		d.logger.Warn("cannot join a host discovered over mDNS", "error", err)
 	}
 	if err == nil {
 		d.logger.Info("joined neighbours", "answered", answered)

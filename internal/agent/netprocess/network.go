@@ -154,7 +154,7 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
 	if err := c.runner.sendMembers(link.EventRememberedMembers, p.node.Members()); err != nil {
-		p.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
+		p.logger.Warn("cannot send the saved member list to handlers", "error", err)
 	}
 	c.setReloadable(p)
 	err = c.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})

@@ -81,7 +81,7 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 			}
 			p.problems.Set("identity", found)
 			if p.identityStore.reminder.IsDue(err, time.Now()) {
-				p.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
+				p.logger.Error("cannot store this host's certificate; will retry", "error", err)
 			}
 		}
 		return chain, err.Error()
@@ -90,14 +90,14 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 	p.identityStore.reminder.IsDue(nil, time.Now())
 	p.credential.Store(fresh)
 	if p.identityStore.hasUnsavedRenewal {
-		p.logger.Info("the renewed certificate is on disk now")
+		p.logger.Info("renewed certificate saved")
 	}
 	p.identityStore.digest, p.identityStore.failures, p.identityStore.hasUnsavedRenewal = state, 0, false
 	if !bytes.Equal(bundle, p.identityStore.bundle) {
 		p.identityStore.bundle = bundle
-		message := "the new root of the cluster has replaced the old one"
+		message := "the new root key has replaced the old one"
 		if trust.IsRootChanging() {
-			message = "the root of the cluster is being replaced: this host trusts both"
+			message = "root key rotation in progress; this host trusts both keys"
 		}
 		p.logger.Info(message)
 	}

@@ -96,7 +96,7 @@ func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry)
 	chosen, skipped := r.currentSettings.Load().WithFolderHandlers(files)
 	for _, file := range skipped {
 		if !file.MayBeIntended {
-			r.logger.Warn("file in the folder of handlers ignored", "reason", file.String())
+			r.logger.Warn("ignoring a file in the handlers folder", "reason", file.String())
 		}
 	}
 	// A new program waits for a reload if the files already have its entry, which may name signers.

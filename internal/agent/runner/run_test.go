@@ -118,7 +118,7 @@ func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	gate.Release("")
-	if strings.Contains(log.String(), "did not end in time") {
+	if strings.Contains(log.String(), "did not finish in time") {
 		t.Errorf("handlers were waited for:\n%s", log)
 	}
 }

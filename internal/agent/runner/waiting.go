@@ -48,7 +48,7 @@ func awaitLock(
 		}
 		if !hasLogged {
 			hasLogged = true
-			logger.Warn("another agent is running with this home: waiting for its end",
+			logger.Warn("another agent is running with this home; waiting for it to exit",
 				"program", ports.Process(home.LockedBy()))
 		}
 		return false
@@ -74,7 +74,7 @@ func awaitClock(
 		}
 		if !hasWaited {
 			hasWaited = true
-			logger.Warn("the clock of this host is behind: waiting until it is set", "error", err)
+			logger.Warn("this host's clock is behind; waiting until it is set", "error", err)
 			manager.NotifyWaiting("not in the cluster yet: waiting until the clock of this host is set")
 		}
 		return false
@@ -83,7 +83,7 @@ func awaitClock(
 		return nil, stopped
 	}
 	if hasWaited {
-		logger.Info("the clock is set: the agent continues")
+		logger.Info("the clock is set; resuming startup")
 	}
 	return r, err
 }
@@ -94,17 +94,17 @@ func (r *Runner) logWaiting(m *link.WaitNotice) {
 	r.addressHolder = ""
 	switch {
 	case m.Setting == link.WaitForCertificate:
-		r.logger.Warn("the certificate of this node has expired: waiting for a keeper to renew it")
+		r.logger.Warn("this host's certificate has expired; waiting for a keeper to renew it")
 	case m.IsOver:
-		logger.Info("the address is available: the agent continues")
+		logger.Info("the address is available; resuming startup")
 	case m.IsInUse:
 		// Limit the lookups to one per second, because they are slow and a compromised network process could
 		// send many notices.
 		if now := time.Now(); now.Sub(r.holderLookupAt) >= time.Second {
 			r.holderLookupAt, r.addressHolder = now, ports.Program(m.Address)
 		}
-		logger.Warn("the address is in use: waiting for it", "program", r.addressHolder)
+		logger.Warn("the address is in use; waiting until it is free", "program", r.addressHolder)
 	default:
-		logger.Warn("the address is not on this host: waiting for it. If it is mistyped, correct the setting and restart the agent")
+		logger.Warn("the address is not on this host; waiting for it to appear. If it is mistyped, correct the setting and restart the agent")
 	}
 }

@@ -124,7 +124,7 @@ func (f Folder) Load(name string, limit int, parse func([]byte) error) error {
 		return nil
 	case errors.Is(err, ErrDamaged):
 		err = errors.Join(err, os.Rename(f.File(name), f.File(name)+".bad"))
-		f.Logger.Warn("state file damaged, renamed to .bad: the agent starts without it", slog.Any("error", err))
+		f.Logger.Warn("state file damaged, renamed to .bad; starting without it", slog.Any("error", err))
 		return nil
 	case err != nil && !errors.Is(err, pki.ErrForeign):
 		return fmt.Errorf("reading a state file, without which the agent would forget what is in it: %w", err)

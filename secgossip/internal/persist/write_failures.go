@@ -43,10 +43,10 @@ const KeyringFile = "keyring"
 func (w *WriteFailures) RecordResult(file string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	failure, recovery := "state file cannot be written: its old version stays, and the agent retries",
+	failure, recovery := "state file cannot be written; keeping the previous version and retrying",
 		"state file can be written again"
 	if file == KeyringFile {
-		failure, recovery = "keyring cannot be written: this node keeps its current keys and retries",
+		failure, recovery = "keyring cannot be written; keeping the current keys and retrying",
 			"keyring can be written again"
 	}
 	f, hasFailed := w.files[file]

@@ -36,7 +36,7 @@ func exchangePackets(a, b *node, seconds int) (atA, atB int) {
 func (n *node) countLogLines(text string) int { return strings.Count(n.log.String(), text) }
 
 const (
-	blockedMessage  = "udp to a member is blocked: its packets go by tcp"
+	blockedMessage  = "udp to a member is blocked; falling back to tcp"
 	reopenedMessage = "udp to a member works again"
 )
 

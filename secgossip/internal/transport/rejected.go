@@ -62,8 +62,8 @@ func (t *Transport) logRejectedTraffic() {
 		t.acceptance.update(func(a *Acceptance) { a.ClockOffset = ahead })
 		if isPersistent && time.Since(loggedAt) >= warningInterval {
 			loggedAt = time.Now()
-			t.logger.Warn("connections with a wrong time refused: set the clock of this host, or of the node that cannot reach it; "+
-				"or an attacker replays an old connection", slog.Duration("offset", ahead))
+			t.logger.Warn("refused connections with a wrong timestamp; check the clocks here and on the host that cannot connect. "+
+				"If both are correct, an attacker may be replaying an old connection", slog.Duration("offset", ahead))
 		}
 	}
 }

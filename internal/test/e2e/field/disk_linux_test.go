@@ -109,7 +109,7 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 		}
 	}
 	f.awaitEpoch(b, 1)
-	f.awaitLogLine(b, "level=ERROR", "keyring cannot be written: this node keeps its current keys")
+	f.awaitLogLine(b, "level=ERROR", "keyring cannot be written; keeping the current keys")
 	if n := f.countLogLines(b, "level=ERROR"); n != 1 {
 		t.Errorf("b wrote %d errors, want one", n)
 	}

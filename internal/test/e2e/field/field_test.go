@@ -344,7 +344,7 @@ func (f *field) awaitLogged(patience time.Duration, h *host, text string, about 
 
 // Log messages about the state of a path.
 const (
-	blockedMessage   = `level=WARN msg="udp to a member is blocked: its packets go by tcp"`
+	blockedMessage   = `level=WARN msg="udp to a member is blocked; falling back to tcp"`
 	recoveredMessage = `level=INFO msg="udp to a member works again"`
 )
 

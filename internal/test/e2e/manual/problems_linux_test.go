@@ -53,7 +53,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}, {
 		host: "web-3", inject: closePort("udp"),
 		statusPattern: `web-3: no UDP traffic from other hosts reaches this host`,
-		logPattern:    `udp to a member is blocked: its packets go by tcp" node=web-3`,
+		logPattern:    `udp to a member is blocked; falling back to tcp" node=web-3`,
 		repair:        `nft flush ruleset`,
 	}}, {{
 		host: "web-2", inject: `systemd-run --unit=other --socket-property=ListenStream=127.0.0.1:9100 --socket-property=Accept=yes true
