@@ -43,7 +43,7 @@ func entryNotes(spec Spec, e Event, r sandbox.Result, private []string) (notes [
 	}
 	if len(settings) > 0 {
 		entry := fmt.Sprintf(format, filepath.Base(spec.Name), strings.Join(settings, ", "))
-		notes = append(notes, "to fix this, save the following as a new .yaml file in config.d: "+entry)
+		notes = append(notes, "fix this by saving the following as a new .yaml file in config.d: "+entry)
 	}
 	if slices.ContainsFunc(paths, func(path string) bool { return findExistingPart(path) != path }) {
 		notes = append(notes, "a writable path must exist, so create it first and make the handler's user its owner, "+

@@ -73,7 +73,7 @@ func openSecret(path string, check fileCheck) (_ *os.File, size int64, err error
 		return nil, 0, err
 	}
 	if info.Size() > maxFileSize {
-		return nil, 0, fmt.Errorf("%q: %w: %d bytes, and %d are allowed", path, ErrTooLarge, info.Size(), maxFileSize)
+		return nil, 0, fmt.Errorf("%q: %w: %d bytes; the limit is %d", path, ErrTooLarge, info.Size(), maxFileSize)
 	}
 	return file, info.Size(), nil
 }
@@ -82,7 +82,7 @@ func openSecret(path string, check fileCheck) (_ *os.File, size int64, err error
 func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	switch {
 	case mode&fs.ModeSymlink != 0:
-		return fmt.Errorf("%q: %w: it is a symbolic link; name the file itself", path, ErrPermissions)
+		return fmt.Errorf("%q: %w: it is a symbolic link; specify the file it points to", path, ErrPermissions)
 	case !mode.IsRegular():
 		return fmt.Errorf("%q: %w: it is not a regular file", path, ErrPermissions)
 	case self == -1:
@@ -90,7 +90,7 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	case owner == 0 && self > 0 && mode.Perm()&0o037 != 0:
 		return problem.WithFixAfter(
 			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()),
-			problem.RunLead, "{}; or mount the volume that it is on read-only",
+			problem.RunLead, "{}; or mount its volume read-only",
 			problem.Here("chown {1} {2} && chmod 600 {2}", self, path))
 	case owner == 0 && self > 0:
 		return nil // root has granted read access through a group or an ACL
@@ -138,7 +138,7 @@ func readLocked(path string, check fileCheck) (lockedBuffer, error) {
 	case size == 0:
 		return lockedBuffer{}, fmt.Errorf("%q: %w: it is empty", path, ErrDamaged)
 	case size > maxPlaintext:
-		return lockedBuffer{}, fmt.Errorf("%q: %w: %d bytes, and %d are allowed", path, ErrTooLarge, size, maxPlaintext)
+		return lockedBuffer{}, fmt.Errorf("%q: %w: %d bytes; the limit is %d", path, ErrTooLarge, size, maxPlaintext)
 	}
 	memory, err := newLocked(int(size))
 	if err != nil {

@@ -22,7 +22,7 @@ func openNoFollow(path string) (*os.File, error) {
 			if real, ok := resolveVolumeLink(path, info); ok {
 				return os.OpenFile(real, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 			}
-			return nil, fmt.Errorf("%w: it is a symbolic link; name the file itself", ErrPermissions)
+			return nil, fmt.Errorf("%w: it is a symbolic link; specify the file it points to", ErrPermissions)
 		}
 	}
 	return file, err

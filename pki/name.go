@@ -20,15 +20,15 @@ type Name string
 func ParseName(s string) (Name, error) {
 	switch {
 	case s == "":
-		return "", errors.New("a name is empty")
+		return "", errors.New("a name must not be empty")
 	case len(s) > maxName:
-		return "", fmt.Errorf("a name has %d bytes, the limit is %d", len(s), maxName)
+		return "", fmt.Errorf("a name of %d bytes is too long; the limit is %d", len(s), maxName)
 	case strings.IndexFunc(s, func(r rune) bool { return !isAlphanumeric(r) && r != '.' && r != '-' }) >= 0:
-		return "", errors.New("a name may hold only a-z, 0-9, '.' and '-'")
+		return "", errors.New("a name may contain only a-z, 0-9, '.' and '-'")
 	case !isAlphanumeric(rune(s[0])) || !isAlphanumeric(rune(s[len(s)-1])):
-		return "", errors.New("a name begins and ends with a letter or digit")
+		return "", errors.New("a name must begin and end with a letter or digit")
 	case strings.Contains(s, ".."):
-		return "", errors.New("a name has two dots in a row")
+		return "", errors.New("a name must not contain two dots in a row")
 	}
 	return Name(s), nil
 }
@@ -70,7 +70,7 @@ const (
 // then silently have no effect.
 func ParseRole(s string) (Role, error) {
 	if Role(s) != RoleKeeper {
-		return "", fmt.Errorf("there is no role %q, only %q", s, RoleKeeper)
+		return "", fmt.Errorf("unknown role %q; the only role is %q", s, RoleKeeper)
 	}
 	return RoleKeeper, nil
 }

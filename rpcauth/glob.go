@@ -9,14 +9,14 @@ import (
 // checkGlob returns an error if glob is empty, contains "**", or contains a character that no name can have.
 func checkGlob(glob string) error {
 	if glob == "" {
-		return fmt.Errorf("no name after the colon; %q stands for all", "*")
+		return fmt.Errorf("no name after the colon; use %q to match all names", "*")
 	}
 	if strings.Contains(glob, "**") {
 		return fmt.Errorf("%q means the same as %q", "**", "*")
 	}
 	for _, c := range []byte(glob) {
 		if c != '*' && c != '?' && !isNameByte(c) {
-			return errors.New("a glob holds letters, digits, '.', '_', '-', ':', '@', '*' and '?'")
+			return errors.New("the name pattern may contain only letters, digits, '.', '_', '-', ':', '@', '*' and '?'")
 		}
 	}
 	return nil

@@ -161,7 +161,7 @@ func TestAQueryOutsideItsLimitsIsNotSigned(t *testing.T) {
 		many[i] = "n" + strings.Repeat("x", i%60+1) + string(rune('a'+i%26))
 	}
 	for want, change := range map[string]func(*QueryRequest){
-		"query name of 0 bytes: 1 to 64":         func(r *QueryRequest) { r.Name = "" },
+		"query name is 0 bytes long; expected 1 to 64": func(r *QueryRequest) { r.Name = "" },
 		"are reserved":                           func(r *QueryRequest) { r.Name = "_pong" },
 		"must have no payload":                   func(r *QueryRequest) { r.Name, r.Payload = PingQuery, []byte("x") },
 		"must request acks":                      func(r *QueryRequest) { r.Name, r.Ack = PingQuery, false },

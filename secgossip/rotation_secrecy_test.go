@@ -338,7 +338,7 @@ func TestKeeperWithoutAnEpochBeginsNone(t *testing.T) {
 			"use":     func() error { _, err := b.node.Use(t.Context(), 0, ignoreProgress); return err },
 			"dry run": func() error { _, err := b.node.Rehearse(t.Context()); return err },
 		} {
-			if err := step(); !errors.Is(err, ErrNoEpoch) || !strings.Contains(err.Error(), "first member it meets") {
+			if err := step(); !errors.Is(err, ErrNoEpoch) || !strings.Contains(err.Error(), "as soon as it reaches another host") {
 				t.Errorf("%s: got %v, want %v", name, err, ErrNoEpoch)
 			}
 		}

@@ -47,7 +47,7 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 func refuseRoot(name string, uid, gid int) error {
 	switch {
 	case uid == 0:
-		return problem.WithFix(fmt.Errorf("handler user %q is root: handlers never run as uid 0", name),
+		return problem.WithFix(fmt.Errorf("handler user %q is root; handlers never run as root", name),
 			`use an action for a job that needs root. If it has a parameter, see "Pass an argument" in `+
 				"docs/guides/actions.md")
 	case gid == 0:

@@ -17,7 +17,8 @@ func makeStateDir(home homedir.Home, settings settings.Settings, logger *slog.Lo
 	dir := home.StateDir(settings.StateDir)
 	if dir == home.DefaultStateDir() {
 		if settings.StateDir != "" && string(dir) != settings.StateDir {
-			logger.Warn("using the existing state in the home; to move it, stop the agent and move or copy state/ and runner/ into the state directory")
+			logger.Warn("using the existing state in the home; to move it, " +
+				"stop the agent and move or copy state/ and runner/ into the state directory")
 		}
 	} else if err := dir.Make(); err != nil {
 		return "", err

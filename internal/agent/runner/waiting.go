@@ -105,6 +105,7 @@ func (r *Runner) logWaiting(m *link.WaitNotice) {
 		}
 		logger.Warn("the address is in use; waiting until it is free", "program", r.addressHolder)
 	default:
-		logger.Warn("the address is not on this host; waiting for it to appear. If it is mistyped, correct the setting and restart the agent")
+		logger.Warn("the address is not on this host; waiting for it to appear. If it is mistyped, " +
+			"correct the setting and restart the agent")
 	}
 }

@@ -90,4 +90,4 @@ func parseQueryID(text string) (secgossip.QueryID, error) {
 	return secgossip.QueryID(raw), nil
 }
 
-var errQueryID = errors.New("want 32 hexadecimal digits")
+var errQueryID = errors.New("expected 32 hexadecimal digits")

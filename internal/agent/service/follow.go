@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-var errFollowTimeout = errors.New("want 1 ms to 1 h")
+var errFollowTimeout = errors.New("must be between 1 ms and 1 h")
 
 // FollowEvent streams the names of the members that confirm the receipt of an event, and finally the missing
 // members. The caller must be the signer of the event.

@@ -61,7 +61,7 @@ func (s *step) evictWithoutSkewedIssuer() {
 	s.evictIdentity(e, keeper)
 	invite := s.askAgent(keeper, "invite", "client", c.name, "--grant=admin")
 	s.expectf("evictions succeed", strings.Contains(e.output, "you can reuse the name") &&
-		strings.Contains(invite.stderr, "is free from"), "got %s and %v, want a time", e.output, invite)
+		strings.Contains(invite.stderr, "cannot be reused until"), "got %s and %v, want a time", e.output, invite)
 	r := s.fireEvent(c, keeper, s.newEvent("work", filter{}), waitNone)
 	s.expectf("evicted clients are refused", r.code == exitRefused, "got %v, want a refusal", r)
 }

@@ -25,19 +25,20 @@ var ErrTags = errors.New("tags refused")
 func CheckTags(tags map[string]string) error {
 	var problems []error
 	if len(tags) > maxTags {
-		problems = append(problems, fmt.Errorf("%d tags: at most %d", len(tags), maxTags))
+		problems = append(problems, fmt.Errorf("%d tags are too many; the limit is %d", len(tags), maxTags))
 	}
 	for name, value := range tags {
 		switch {
 		case name == "" || len(name) > maxTagName:
-			problems = append(problems, fmt.Errorf("tag name %q: 1 to %d bytes", name, maxTagName))
+			problems = append(problems, fmt.Errorf("tag name %q: must be 1 to %d bytes long", name, maxTagName))
 		case !isPrintableTag(name) || !isPrintableTag(value):
-			problems = append(problems, fmt.Errorf("tag %q: not printable text", name))
+			problems = append(problems, fmt.Errorf("tag %q: must contain only printable text", name))
 		}
 	}
 	if len(problems) == 0 {
 		if raw, err := cose.Marshal(tags); err != nil || len(raw) > MaxTagsSize {
-			problems = append(problems, fmt.Errorf("tags take %d bytes, at most %d in all", len(raw), MaxTagsSize))
+			problems = append(problems, fmt.Errorf("tags take %d bytes in total; the limit is %d",
+				len(raw), MaxTagsSize))
 		}
 	}
 	if len(problems) == 0 {

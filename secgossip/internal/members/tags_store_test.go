@@ -172,7 +172,7 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 func TestABadTagIsNamedOnce(t *testing.T) {
 	announcements := 0
 	_, err := newTestTags("", nil, &announcements).Update(map[string]string{"role": strings.Repeat("x", MaxTagsSize)}, nil)
-	if want := `tags refused: tags take 4105 bytes, at most 4096 in all`; err == nil || err.Error() != want {
+	if want := `tags refused: tags take 4105 bytes in total; the limit is 4096`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

@@ -62,7 +62,8 @@ func (t *Transport) logRejectedTraffic() {
 		t.acceptance.update(func(a *Acceptance) { a.ClockOffset = ahead })
 		if isPersistent && time.Since(loggedAt) >= warningInterval {
 			loggedAt = time.Now()
-			t.logger.Warn("refused connections with a wrong timestamp; check the clocks here and on the host that cannot connect. "+
+			t.logger.Warn("refused connections with a wrong timestamp; "+
+				"check the clocks here and on the host that cannot connect. "+
 				"If both are correct, an attacker may be replaying an old connection", slog.Duration("offset", ahead))
 		}
 	}

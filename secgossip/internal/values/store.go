@@ -196,7 +196,8 @@ func (s *Store) removeInvalidated() {
 	before := len(s.byName)
 	maps.DeleteFunc(s.byName, func(_ string, v *Value) bool { return v.isInvalidatedByTrustList(s.trust) })
 	if count := before - len(s.byName); count > 0 {
-		s.files.Folder.Logger.Warn("values removed, because a trust list revoked their clients", slog.Int("count", count))
+		s.files.Folder.Logger.Warn("values removed, because a trust list revoked their clients",
+			slog.Int("count", count))
 		_ = s.writeLocked(s.byName)
 	}
 }

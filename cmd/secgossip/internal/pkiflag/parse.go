@@ -20,7 +20,7 @@ func ParseName(label, text string) (pki.Name, error) {
 	}
 	name, err := pki.ParseName(text)
 	if err != nil {
-		return "", fmt.Errorf("%w: %s: %w", session.ErrUsage, label, err)
+		return "", fmt.Errorf("%w: invalid %s: %w", session.ErrUsage, label, err)
 	}
 	return name, nil
 }

@@ -55,7 +55,7 @@ func TestMistakeInAFileOfHostsNamesItsLine(t *testing.T) {
 		"b x all":     "a already uses the ssh login x",
 		"b":           "expected NAME LOGIN",
 		"b -v all":    `"-v" is not a valid ssh login`,
-		"b* y all":    `"b*": a name may hold only`,
+		"b* y all":    `"b*": a name may contain only`,
 		"[ -":         `"[": syntax error`,
 		"b= y all":    `"" is not a valid key`,
 		"b y \xff":    "not UTF-8",
