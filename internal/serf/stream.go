@@ -81,20 +81,13 @@ func (a Agent) Stream(
 	if err != nil {
 		return err
 	}
-	for first := true; ; first = false {
-		batch, err := stream.Receive()
-		if err != nil {
-			return err
-		}
-		if first {
-			began()
-		}
+	return receiveBatches(stream.Receive, began, func(batch *secgossipv1.StreamEventsResponse) {
 		for _, event := range batch.GetRecords() {
 			if r := toSerfRecord(event, remember); r != nil {
 				record(r)
 			}
 		}
-	}
+	})
 }
 
 // toSerfRecord converts a record to Serf's type. It returns nil if Serf has no equivalent.
@@ -142,16 +135,24 @@ func (a Agent) Monitor(ctx context.Context, level string, began func(), line fun
 	if err != nil {
 		return err
 	}
+	return receiveBatches(stream.Receive, began, func(batch *secgossipv1.StreamLogsResponse) {
+		for _, text := range batch.GetLines() {
+			line(ConvertLogLine(text))
+		}
+	})
+}
+
+// receiveBatches calls handle for each batch of a stream until receive fails. It calls began when the first batch
+// arrives, because that batch confirms that the stream is open.
+func receiveBatches[Batch any](receive func() (Batch, error), began func(), handle func(Batch)) error {
 	for first := true; ; first = false {
-		batch, err := stream.Receive()
+		batch, err := receive()
 		if err != nil {
 			return err
 		}
 		if first {
 			began()
 		}
-		for _, text := range batch.GetLines() {
-			line(ConvertLogLine(text))
-		}
+		handle(batch)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -194,7 +195,7 @@ func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 
 // NameTakenReason returns the message that explains why another client cannot get this name.
 func (e *Enrollment) NameTakenReason() string {
-	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.EnrolledAt().Format("2006-01-02 15:04 UTC"))
+	return fmt.Sprintf("a client called %s exists since %s", e.Name, scalar.FormatDate(e.EnrolledAt()))
 }
 
 // InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client by its name

@@ -1,6 +1,7 @@
 package scalar
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
 
@@ -65,4 +66,12 @@ func editDistance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// JoinAtMost joins the first limit items and counts the other items, as in "a, b and 3 more".
+func JoinAtMost(items []string, separator string, limit int) string {
+	if more := len(items) - limit; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:limit], separator), more)
+	}
+	return strings.Join(items, separator)
 }

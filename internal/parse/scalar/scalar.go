@@ -3,6 +3,8 @@
 //
 // Unambiguous input is accepted in any spelling. Ambiguous input, such as 256MB, is rejected with an error
 // that suggests an exact spelling.
+//
+// The package also formats durations, dates and lists for messages.
 package scalar
 
 import (

@@ -3,8 +3,8 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -19,10 +19,10 @@ func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 				lostCount+missed.Count
 		case missed.Count == 1:
 			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s",
-				missed.Name, missed.Principal, formatMinute(missed.IssuedAt))), expiredCount+1
+				missed.Name, missed.Principal, scalar.FormatDate(missed.IssuedAt))), expiredCount+1
 		default:
 			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s",
-				missed.Count, missed.Name, missed.Principal, formatMinute(missed.IssuedAt)))
+				missed.Count, missed.Name, missed.Principal, scalar.FormatDate(missed.IssuedAt)))
 			expiredCount += missed.Count
 		}
 	}
@@ -45,5 +45,5 @@ func missedEventsText(count uint64) string {
 // joinLatestFirst reverses a list, joins its first five entries, and appends the number of omitted entries.
 func joinLatestFirst(all []string) string {
 	slices.Reverse(all)
-	return strings.Join(truncateList(all, 5), "; ")
+	return scalar.JoinAtMost(all, "; ", 5)
 }

@@ -3,10 +3,11 @@ package transport
 import (
 	"context"
 	"math/rand/v2"
-	"sync"
+	"slices"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -47,21 +48,14 @@ func (s *sessions) setBoot(boot [wire.BootSize]byte) {
 // syncWithAll syncs with each peer that has sent a packet, in random order. A peer that is not reached gets the record
 // of this node from other members, or when it dials this node.
 func (t *Transport) syncWithAll(ctx context.Context) {
-	var syncs sync.WaitGroup
-	defer syncs.Wait()
-	slots := make(chan struct{}, maxResumeSyncs)
 	all := t.sessions.allSessions()
-	for _, i := range rand.Perm(len(all)) {
+	slots.ForEach(slices.All(rand.Perm(len(all))), maxResumeSyncs, func(_, i int) {
 		p := all[i]
 		if p.isCutOff.Load() || p.lastPacket.Load() == 0 {
-			continue
+			return
 		}
-		slots <- struct{}{}
-		syncs.Go(func() {
-			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
-			defer cancel()
-			_, _ = t.Sync(ctx, memberlist.Address{Name: string(p.peer.Load().Name)})
-		})
-	}
+		ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
+		defer cancel()
+		_, _ = t.Sync(ctx, memberlist.Address{Name: string(p.peer.Load().Name)})
+	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -23,5 +24,5 @@ func (e *Env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	}
 	left := term.FormatRemaining(end.Sub(now).Truncate(time.Second))
 	e.Warn("client {} expires in {}, at {}. {}, run {} on the laptop or a keeper",
-		c.Name, left, term.FormatDate(end), advice, problem.SecretCommand)
+		c.Name, left, scalar.FormatDate(end), advice, problem.SecretCommand)
 }

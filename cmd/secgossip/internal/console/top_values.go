@@ -9,6 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 const (
@@ -127,13 +128,7 @@ func outcomeText(c activity.Change) string {
 }
 
 // ListSomeHosts names at most limit hosts, and counts the other hosts.
-func ListSomeHosts(nodes []string, limit int) string {
-	text := strings.Join(nodes[:min(len(nodes), limit)], ", ")
-	if more := len(nodes) - limit; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func ListSomeHosts(nodes []string, limit int) string { return scalar.JoinAtMost(nodes, ", ", limit) }
 
 func tableLines(rows [][]string) []string {
 	var text strings.Builder

@@ -8,6 +8,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/rootkey"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -54,7 +55,7 @@ func (view *View) MarkUnchanged(summary string) *View {
 // Show prints the summary, the newest root key and the table of members.
 func (view *View) Show(w io.Writer) {
 	fmt.Fprintf(w, "%s. The newest root key, %s, is valid until %s.\n", view.summary, view.Root[:16],
-		term.FormatDate(view.ExpiresAt))
+		scalar.FormatDate(view.ExpiresAt))
 	term.WriteTable(w,
 		term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, view.Members, func(m rootkey.Member) []string {
 			return []string{term.SafeText(m.Node), term.SafeText(m.Status), m.State, term.SafeText(m.Problem)}

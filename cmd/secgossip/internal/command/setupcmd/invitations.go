@@ -159,7 +159,7 @@ func printInvitationList(e *cli.Env, answer *secgossipv1.ListInvitationsResponse
 				return []string{
 					term.SafeText(invitation.ID), invitation.Kind, term.SafeText(invitation.Name),
 					strconv.Itoa(invitation.Hosts),
-					strconv.Itoa(invitation.UsedCount), term.FormatDate(invitation.ExpiresAt),
+					strconv.Itoa(invitation.UsedCount), scalar.FormatDate(invitation.ExpiresAt),
 					term.SafeText(invitation.Inviter),
 				}
 			}))
