@@ -14,7 +14,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -143,6 +145,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	t.Logf("the keys that AES expands are erased in this build: %t", erased)
 	for _, n := range c.nodes {
 		c.await(5*time.Second, func(context.Context) error {
+			c.signalThreads(n.NetworkPID())
 			found, err := find(n.NetworkPID(), retired)
 			if err != nil {
 				return lab.MarkFinal(err)
@@ -161,6 +164,20 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 				t.Errorf("%s: %s is there in %d pieces, want %d: %q", n.Name, live[i].description, len(places), len(live[i].pieces), places)
 			}
 		}
+	}
+}
+
+// signalThreads sends Go's harmless preemption signal to each thread of a process. If an earlier signal interrupted the
+// use of a secret, the saved registers stay until this signal, as threats.md states. Registers that still hold a
+// secret are saved again, so the scan finds them.
+func (c *cluster) signalThreads(pid int) {
+	c.Helper()
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	c.must(err)
+	for _, thread := range threads {
+		id, err := strconv.Atoi(thread.Name())
+		c.must(err)
+		_ = syscall.Tgkill(pid, id, syscall.SIGURG) // the thread may have exited
 	}
 }
 
