@@ -33,6 +33,7 @@ func TestMemberCannotReplayAnEventThatItKeptWaiting(t *testing.T) {
 		if err := client.fire(a, "deploy", "v2"); err != nil {
 			t.Fatal(err)
 		}
+		liar.spreadAs(1, []byte("rubbish")) // members soon skip all gaps below the first number that they see
 		c.settle()
 		liar.spreadAs(holdSequence, raw)
 		liar.keepWaiting(10 * time.Minute)
