@@ -16,7 +16,7 @@ func TestEvictionByTheRootKeyStaysFinal(t *testing.T) {
 	skipIfShort(t)
 	for _, step := range []string{
 		"nothing else", "a bans k later", "a evicts k again", "a has banned the name root",
-		"keeper root evicts k again",
+		"keeper root evicts k again", "keeper root reaches all members at once",
 	} {
 		t.Run(step, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
@@ -47,6 +47,16 @@ func TestEvictionByTheRootKeyStaysFinal(t *testing.T) {
 					namesake := c.host("root")
 					c.issuedBy(c.issuer("root"), namesake, pki.RoleKeeper)
 					namesake.start().join(a).revoke(VerbEvict, "k")
+				case "keeper root reaches all members at once":
+					// No member can then restore the root key's eviction on another member.
+					namesake := c.host("root")
+					c.issuedBy(c.issuer("root"), namesake, pki.RoleKeeper)
+					namesake.start().join(a)
+					time.Sleep(time.Minute)
+					eviction := c.signRevocation(namesake, evictionOf(k, 0))
+					for _, h := range []*host{a, y, namesake} {
+						h.node.revocations.Learn(eviction)
+					}
 				case "a evicts k again":
 					a.revoke(VerbEvict, "k")
 				}
