@@ -153,6 +153,7 @@ func _() {
 	var _ func() bool = (*handler.Result)(nil).Done
 	var _ handler.RunState = handler.RunState{Result: *new(handler.Result)}
 	var _ handler.RunState = handler.RunState{IsActive: *new(bool)}
+	var _ handler.RunState = handler.RunState{IsAction: *new(bool)}
 	var _ handler.RunState = handler.RunState{IsIncomplete: *new(bool)}
 	var _ handler.RunState = handler.RunState{ShowsOutput: *new(bool)}
 	var _ handler.RunState = handler.RunState{FailedAction: *new(string)}
