@@ -1,7 +1,7 @@
 // This module shows the recent past: rollouts, events, and hosts that were absent.
 
 import {h} from './dom.js';
-import {compareText, formatClock, formatPeriod, listNames, plural} from './format.js';
+import {compareText, formatClock, formatPeriod, listNames, plural, titleOf} from './format.js';
 import {
   age,
   badge,
@@ -25,8 +25,6 @@ import {addressOf, call, getOption, redraw, setOption} from './state.js';
 import {timelineCard} from './timeline.js';
 
 const urgency = ['failed', 'running', 'repaired', 'done', 'gone'];
-
-export const titleOf = change => (change.name + ' ' + change.text).trim();
 
 export const nodesOf = (change, state) =>
   [...new Set((change.runs ?? []).filter(run => run.state === state).map(run => run.node))].sort(compareText);

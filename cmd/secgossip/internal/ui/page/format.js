@@ -10,6 +10,7 @@ export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 export const compareText = new Intl.Collator('en', {numeric: true}).compare; // web-2 before web-10
 export const formatDate = time => new Date(time).toISOString().slice(0, 10);
 export const formatRoundTrip = seconds => (seconds === null ? '–' : (seconds * 1000).toFixed(1) + ' ms');
+export const titleOf = change => (change.name + ' ' + change.text).trim();
 
 // formatClock omits the date for today, and the seconds for other days.
 export function formatClock(time) {

@@ -1,8 +1,8 @@
 // This module shows the problems and the advice of `secgossip status`, and the failures that are over.
 
-import {nodesOf, titleOf} from './changes.js';
+import {nodesOf} from './changes.js';
 import {h} from './dom.js';
-import {count, day, formatAge, formatPeriod, listNames, plural} from './format.js';
+import {count, day, formatAge, formatPeriod, listNames, plural, titleOf} from './format.js';
 import {age, firstOf, hostLink, icon, isLive, note, withCode} from './parts.js';
 import {addressOf} from './state.js';
 

@@ -1,8 +1,7 @@
 // This module draws one row for each host: the texts that it has run for one value, its failed events and its absences.
 
-import {titleOf} from './changes.js';
 import {h} from './dom.js';
-import {compareText, formatClock, second} from './format.js';
+import {compareText, formatClock, second, titleOf} from './format.js';
 import {card, firstOf, hostLink, icon, labelOf, toneOf} from './parts.js';
 
 const maxRows = 10;
