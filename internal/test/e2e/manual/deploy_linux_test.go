@@ -2,9 +2,13 @@ package manual
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 const deployPage = "docs/guides/deploy.md"
@@ -43,6 +47,54 @@ func (h hosts) runDeployGuide(t *testing.T, targets []string, sections ...string
 	}
 }
 
+// setUpDeploys gives the guide's trial service and deploy action to the targets.
+func (h hosts) setUpDeploys(t *testing.T, targets ...string) {
+	if _, err := exec.LookPath("git"); err != nil {
+		missing.SkipPrivilegedf(t, "%v", err)
+	}
+	for _, name := range targets {
+		configureSudo(h[name])
+	}
+	h.runDeployGuide(t, targets, "A service for a trial", "Set up each host")
+}
+
+// expectRelease checks that the trial service answers with the files of a release on the targets.
+func (h hosts) expectRelease(t *testing.T, release string, targets ...string) {
+	t.Helper()
+	for _, name := range targets {
+		if got := h[name].MustRun("curl", "-fsS", "localhost:8080/serve"); !strings.HasSuffix(got, "# "+release) {
+			t.Errorf("%s serves %q, want the release %s", name, got, release)
+		}
+	}
+}
+
+// Earlier versions of the guide taught this recipe, so hosts still use it.
+func TestHandlerThatRequestsARootActionStillDeploys(t *testing.T) {
+	h := newHosts(t, "web-1", "web-2", "web-3")
+	h.createClusterOnHost(t)
+	for _, m := range h {
+		m.Write("srv/app/releases/v1/serve", "exec python3 -m http.server 8080 # v1\n", 0o644)
+		m.Write("srv/app/releases/v2/serve", "exit 1\n", 0o644)
+		m.Write("etc/systemd/system/app.service",
+			"[Service]\nDynamicUser=yes\nWorkingDirectory=/srv/app/current\nExecStart=/bin/sh serve\n", 0o644)
+		m.MustRun("chown", "nobody", "/srv/app")
+	}
+	first := h["web-1"]
+	if err := os.CopyFS(first.Path("root/site/app"), os.DirFS("testdata/deploy-handler")); err != nil {
+		t.Fatal(err)
+	}
+	h.writeHostsFile("app", firstHosts...)
+	run(first, "secgossip apply site/hosts && secgossip set --rolling 1 deploy v1")
+
+	const want = "web-1 start-release | app is not healthy"
+	out, err := first.Run("secgossip", "set", "--rolling", "1", "deploy", "v2")
+	if err == nil || !strings.Contains(out, want) {
+		t.Errorf("got %v and %s, want a failure with %q", err, out, want)
+	}
+	run(first, "secgossip set --wait deploy v1")
+	h.expectRelease(t, "v1", firstHosts...)
+}
+
 func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 	const cluster = "docs/guides/first-host.md"
 	h := newHosts(t, "web-1", "web-2", "web-3")
@@ -54,7 +106,7 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 		out, err := h["web-1"].Run("curl", "-fsS", site)
 		return out, err == nil
 	})
-	h.runDeployGuide(t, firstHosts, "Set up each host", "Download in the handler")
+	h.runDeployGuide(t, firstHosts, "Download in the handler")
 	h["web-1"].MustRun("secgossip", "set", "--wait", "deploy", "v1.2.3")
 	h.runSections(t, cluster, nil, "Put the root key away")
 	for name, m := range h {

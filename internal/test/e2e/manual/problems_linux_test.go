@@ -3,7 +3,6 @@ package manual
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +22,10 @@ type fault struct {
 // internal/test/docs/symptoms_test.go names the tests of other faults.
 func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.runQuickStart(t)
+	h.createClusterOnHost(t)
+	h["web-1"].Write("root/site/app/handlers/deploy", "#!/bin/sh\ntest ! -e /srv/broken\n", 0o755)
+	h.writeHostsFile("app", firstHosts...)
+	run(h["web-1"], "secgossip apply site/hosts")
 	shows := func(by, command, want string) {
 		t.Helper()
 		h[by].Await(fmt.Sprintf("%s on %s shows %s", command, by, want), func() (string, bool) {
@@ -32,12 +34,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		})
 	}
 	const status, isWell = "secgossip status", `(?s)^[^W]*(All is well|TO DO)`
-	// The script does nothing for the release that already runs, so the releases alternate.
-	releases := []string{"v2", "v4"}
-	deploy := func() {
-		slices.Reverse(releases)
-		_, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", releases[0])
-	}
+	deploy := func() { _, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", "v2") }
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
 		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests \(for that host\): chmod`,
@@ -47,9 +44,9 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		statusPattern: `web-3: files cannot be written: clocks`,
 		repair:        `rm -r /var/lib/secgossip/state/clocks.new`,
 	}}, {{
-		host: "web-2", inject: `chown root /srv/app`,
+		host: "web-2", inject: `touch /srv/broken`,
 		statusPattern: `web-2: handler .* failed for user:deploy at .* \(exit code 1\)`,
-		repair:        `chown nobody /srv/app`,
+		repair:        `rm /srv/broken`,
 	}, {
 		host: "web-3", inject: closePort("udp"),
 		statusPattern: `web-3: no UDP traffic from other hosts reaches this host`,
