@@ -11,7 +11,7 @@ import (
 const Limit = 5 * time.Second
 
 // ErrStuck is returned if a call has not finished within Limit.
-var ErrStuck = errors.New("a mount or a service such as LDAP is not responding")
+var ErrStuck = errors.New("a mount or a service such as LDAP is not responding, or the host is overloaded")
 
 // Group runs at most one call for each key, so that stuck calls do not pile up. The zero value is ready for use.
 //
