@@ -6,33 +6,45 @@ import (
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // missedEventProblems returns problems for the events that this host missed while it was down or partitioned.
 func (m *Monitor) missedEventProblems() (all []problem.Problem) {
-	var expired, lost []string
-	var expiredCount, lostCount uint64
+	texts := make(map[*problem.Declaration][]string)
+	counts := make(map[*problem.Declaration]uint64)
 	for _, missed := range m.config.Owner.MissedEvents() {
-		switch {
-		case missed.Name == "":
-			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", missed.Count, missed.Origin)),
-				lostCount+missed.Count
-		case missed.Count == 1:
-			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s",
-				missed.Name, missed.Principal, scalar.FormatDate(missed.IssuedAt))), expiredCount+1
-		default:
-			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s",
-				missed.Count, missed.Name, missed.Principal, scalar.FormatDate(missed.IssuedAt)))
-			expiredCount += missed.Count
+		kind := classifyMissed(missed)
+		texts[kind] = append(texts[kind], describeMissed(missed))
+		counts[kind] += missed.Count
+	}
+	for _, kind := range []*problem.Declaration{problem.EventsExpired, problem.EventsLost, problem.ArgumentsMissed} {
+		if len(texts[kind]) > 0 {
+			all = append(all, kind.New(missedEventsText(counts[kind]), joinLatestFirst(texts[kind])))
 		}
 	}
-	if len(expired) > 0 {
-		all = append(all, problem.EventsExpired.New(missedEventsText(expiredCount), joinLatestFirst(expired)))
-	}
-	if len(lost) > 0 {
-		all = append(all, problem.EventsLost.New(missedEventsText(lostCount), joinLatestFirst(lost)))
-	}
 	return all
+}
+
+func classifyMissed(missed persist.MissedEvent) *problem.Declaration {
+	switch {
+	case missed.Name == "":
+		return problem.EventsLost
+	case missed.IsOvertaken:
+		return problem.ArgumentsMissed
+	}
+	return problem.EventsExpired
+}
+
+func describeMissed(missed persist.MissedEvent) string {
+	issuedAt := scalar.FormatDate(missed.IssuedAt)
+	switch {
+	case missed.Name == "":
+		return fmt.Sprintf("%d from %s", missed.Count, missed.Origin)
+	case missed.Count == 1:
+		return fmt.Sprintf("%s by %s at %s", missed.Name, missed.Principal, issuedAt)
+	}
+	return fmt.Sprintf("%d of %s, the last by %s at %s", missed.Count, missed.Name, missed.Principal, issuedAt)
 }
 
 func missedEventsText(count uint64) string {

@@ -21,4 +21,7 @@ type MissedEvent struct {
 
 	// Payload is the SHA-256 of the payload of the latest event. It is nil in the files of earlier versions.
 	Payload []byte `cbor:"9,keyasint,omitempty"`
+
+	// IsOvertaken is true if each payload of the name is a separate job, and another payload has arrived since.
+	IsOvertaken bool `cbor:"-"`
 }
