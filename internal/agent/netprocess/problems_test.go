@@ -81,3 +81,13 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestFullListOfFailuresMayBeIncomplete(t *testing.T) {
+	for count, want := range map[int]bool{15: false, 16: true} {
+		job := link.Handler{Failures: slices.Repeat([]link.Failure{{Event: "user:block", Reason: "exit code 1"}}, count)}
+		got := failedRunProblems("block", job, nil)[0].What
+		if strings.HasSuffix(got, "there may be more") != want {
+			t.Errorf("%d failures: got %q, want the remark: %t", count, got, want)
+		}
+	}
+}
