@@ -27,7 +27,7 @@ var setsidCases = []string{
 
 func TestOnlyAFinalSetsidReplacesTheShell(t *testing.T) {
 	for _, want := range setsidCases {
-		if got := ExecFinalSetsid(strings.Replace(want, "exec ", "", 1)); got != want {
+		if got := AddExec(strings.Replace(want, "exec ", "", 1)); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -42,7 +42,7 @@ func FuzzExecKeepsTheSyntaxAndTheArgument(f *testing.F) {
 		if err != nil || len(line) > MaxLine/2 {
 			return
 		}
-		if got, err := UsesArgument(ExecFinalSetsid(line)); got != want || err != nil {
+		if got, err := UsesArgument(AddExec(line)); got != want || err != nil {
 			t.Errorf("got %t and %v, want %t", got, err, want)
 		}
 	})

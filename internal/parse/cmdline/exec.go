@@ -8,12 +8,12 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// ExecFinalSetsid returns line with `exec` before a last command that starts setsid(1). It also adds `exec` if
+// AddExec returns line with `exec` before a last command that starts setsid(1). It also adds `exec` if
 // the line only starts a script, which may call setsid or signal its own process group.
 //
 // setsid forks only if it leads a process group, so it detaches only if it replaces the shell. `bash -c` replaces
 // itself with its last command, unless there is a redirection or a trap. `eval` never does.
-func ExecFinalSetsid(line string) string {
+func AddExec(line string) string {
 	file, err := Parse(line)
 	if err != nil || len(file.Stmts) == 0 || slices.Contains(strings.Fields(line), "trap") {
 		return line
