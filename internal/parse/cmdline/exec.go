@@ -25,12 +25,26 @@ func AddExec(line string) string {
 	}
 	starters := []string{"setsid", "nohup", "env", "nice", "ionice"}
 	startsSetsid := slices.Contains(names, "setsid") && slices.Contains(starters, names[0])
-	isLoneScript := len(words) > 0 && words[0].Pos() == file.Stmts[0].Pos() && path.IsAbs(words[0].Lit())
+	_, isSimple := file.Stmts[0].Cmd.(*syntax.CallExpr)
+	isLoneScript := len(file.Stmts) == 1 && isSimple && len(words) > 0 && slices.ContainsFunc(words[0].Parts, hasSlash)
 	if !startsSetsid && !isLoneScript {
 		return line
 	}
 	start := words[0].Pos().Offset()
 	return line[:start] + "exec " + line[start:]
+}
+
+// hasSlash reports whether a part of a word contains a literal slash. Such a word names a file, and no builtin.
+func hasSlash(part syntax.WordPart) bool {
+	switch part := part.(type) {
+	case *syntax.Lit:
+		return strings.Contains(part.Value, "/")
+	case *syntax.SglQuoted:
+		return strings.Contains(part.Value, "/")
+	case *syntax.DblQuoted:
+		return slices.ContainsFunc(part.Parts, hasSlash)
+	}
+	return false
 }
 
 // findLastWords returns the words of the simple command at the end of stmt, or nil if the shell must outlive it.

@@ -17,6 +17,8 @@ var unusualCommands = []struct{ line, difference string }{
 	{line: "trap 'echo undo' ERR\necho \"[$(false)]\""},
 	{line: "trap 'echo undo' ERR\n(false)\necho next"},
 	{line: "trap 'echo undo' ERR\nf() { false; }\nf"},
+	{line: "trap 'echo undo' ERR\nfalse && true"},
+	{line: "trap 'echo undo' ERR; false"},
 	{line: "set -E; trap 'echo undo' ERR\necho \"[$(false)]\""},
 	{line: "trap 'echo bye $?' EXIT\n/bin/sh -c 'exit 3'"},
 	{line: `/bin/sh -c 'trap "" TERM; kill 0; echo alive'`},
@@ -24,6 +26,8 @@ var unusualCommands = []struct{ line, difference string }{
 	{line: `/bin/sh -c 'kill -KILL $$'`},
 	{line: "true\nexec /bin/sh -c 'exec setsid false'"},
 	{line: "true\nsetsid false"},
+	{line: `A=1 "/bin/sh" -c 'echo $A; exec setsid false'`},
+	{line: `$EMPTY/bin/sh -c 'exec setsid false'`},
 	{line: "/bin/false || echo caught"},
 	{line: "! /bin/false"},
 	{line: "/no/such/program"},
@@ -34,13 +38,11 @@ var unusualCommands = []struct{ line, difference string }{
 	{line: "sh -c 'exit 4' &\nwait $!"},
 	{line: "echo first\nif"},
 
-	// Only a lone absolute path replaces the shell.
+	// Only a lone path replaces the shell.
 	{"true\n/bin/sh -c 'kill -KILL $$'", "137 "},
 	{"true; /bin/sh -c 'exec setsid false'", "1 "},
 	{"sh -c 'exec setsid false'", "1 "},
-	// The command runs inside eval, which fails with its last command.
-	{"trap 'echo undo' ERR\nfalse && true", "1 undo\n"},
-	{"trap 'echo undo' ERR; false", "1 undo\nundo\n"},
+	// The command runs inside eval.
 	{"exec 2>&1; set -x; :", "0 ++ :\n"},
 	// The wrapper has its own trap.
 	{"exec 2>&1\nfalse\ntrue", "1 the action stopped at line 2\n"},
