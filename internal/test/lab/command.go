@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ type Command struct {
 	Stdin string
 	// Prefix is an optional wrapper command, such as [Namespace.Prefix].
 	Prefix []string
+	// Stderr receives a copy of the standard error, unless it is nil.
+	Stderr io.Writer
 }
 
 // CommandError is the error of a command whose exit code is not 0.
@@ -38,6 +41,9 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(what.Stdin), &stdout, &stderr
+	if what.Stderr != nil {
+		cmd.Stderr = io.MultiWriter(&stderr, what.Stderr)
+	}
 	cmd.SysProcAttr = processGroupAttr()
 	err := cmd.Run()
 	if _, ended := errors.AsType[*exec.ExitError](err); ended {
