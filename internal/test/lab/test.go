@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/test/missing"
+	"github.com/secgossip/secgossip/internal/test/slow"
 )
 
 // lastLines is the number of log lines per agent that are shown when a test fails.
@@ -15,6 +16,7 @@ const lastLines = 40
 // removes the folder. If the test has failed, it first logs the end of each agent's log.
 func (b *Binary) ForTest(t testing.TB, purpose string) *Lab {
 	t.Helper()
+	slow.SkipUnlessRequested(t)
 	bin, err := b.Path()
 	if errors.Is(err, ErrNoHistory) {
 		missing.Skipf(t, "%v", err)

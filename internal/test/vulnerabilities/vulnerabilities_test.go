@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/secgossip/secgossip/internal/test/slow"
 )
 
 const (
@@ -41,6 +43,7 @@ func TestTargetFailsUntilGoHasTheFix(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds govulncheck: make full runs it")
 	}
+	slow.SkipUnlessRequested(t)
 	if out, err := scan(t, "1.999.0"); err == nil || !strings.Contains(out, id) {
 		t.Errorf("got %v, want a failure that names %s:\n%s", err, id, out)
 	}
