@@ -29,7 +29,7 @@ const (
 	originIsLost   excuse = "event.md: An agent may confirm an event and fail before any other host has it."
 	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"
 	runIsRepeated  excuse = "order.md: The agent retries a failed or interrupted run"
-	programChanged excuse = "order.md: A changed program path or command line runs for the value again"
+	programChanged excuse = "order.md: A handler's changed program path or command line runs for the value again"
 	numberIsLower  excuse = "identities.md: It prefers the highest number"
 	lamportIsAhead excuse = "order.md: an event through a host with a fast clock can win for up to 4 minutes."
 	valueEnded     excuse = "threats.md: `evict` and `status` name the other values, which a client must set again."
