@@ -94,8 +94,8 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 	for _, state := range slices.Sorted(maps.Values(states)) {
 		if found := table[state].complaints[c]; hosts[found] != nil {
 			fill := strings.NewReplacer("{hosts}", strings.Join(hosts[found], ", "), "{text}", about.Text)
-			about.Node = hosts[found][0]
-			texts, hints = append(texts, fill.Replace(found.text)), append(hints, c.Hint(about, state))
+			texts = append(texts, fill.Replace(found.text))
+			hints = append(hints, found.fillHint(about, hosts[found]))
 			sum.Exit = max(sum.Exit, found.exit)
 			delete(hosts, found)
 		}
@@ -107,13 +107,26 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 // Hint returns the advice of the command for a host in a state, or nil if the state needs none.
 func (c Command) Hint(about Subject, s State) problem.Fix {
 	found := table[s].complaints[c]
-	switch {
-	case found == nil:
+	if found == nil {
 		return nil
-	case found.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(about.Node):
-		return found.hintAfterOutput
 	}
-	return found.hint.With(about.ID, about.Name, about.SetAgain, cmp.Or(about.Node, "NAME"))
+	return found.fillHint(about, []string{cmp.Or(about.Node, "NAME")})
+}
+
+// maxHintHosts is the maximum number of hosts in the --node flag of a hint, so that the hint stays short.
+const maxHintHosts = 8
+
+// fillHint returns the advice for one or more hosts.
+func (c complaint) fillHint(about Subject, nodes []string) problem.Fix {
+	hint := c.hint
+	if c.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(nodes[0]) {
+		hint = c.hintAfterOutput
+	}
+	list := "NAME"
+	if len(nodes) <= maxHintHosts {
+		list = strings.Join(nodes, ",")
+	}
+	return hint.With(about.ID, about.Name, about.SetAgain, nodes[0], list)
 }
 
 // Exit returns the class of the command's exit code for a host in a state.

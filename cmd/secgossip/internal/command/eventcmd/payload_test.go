@@ -95,3 +95,16 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagAfterTheNameIsMovedInTheHint(t *testing.T) {
+	for arg, want := range map[string]string{
+		"--output": "put flags before the name, as in `event --output publish`",
+		"--node":   "put flags before the name, as in `event --node=VALUE publish`",
+		"--":       "put -- before a payload",
+	} {
+		_, err := payloadArgs(NewEventCmd(new(cli.Env)), "publish", []string{arg})
+		if got := session.HintOf(err).String(); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", arg, got, want)
+		}
+	}
+}
