@@ -47,6 +47,9 @@ type Run struct {
 	Begin  time.Time `json:"begin"`
 	End    time.Time `json:"end,omitzero"` // zero if the run is active, or its end is not known
 
+	// IsDropped reports whether the host has refused or dropped the event. See Change.LabelDroppedRuns.
+	IsDropped bool `json:"-"`
+
 	IsLatest   bool      `json:"latest,omitempty"` // the host has no later run for this name
 	RepairedAt time.Time `json:"repaired_at,omitzero"`
 	RepairedBy string    `json:"repaired_by,omitempty"` // text of the run that has succeeded
@@ -209,7 +212,12 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 	}
 	for k, history := range histories {
 		slices.SortStableFunc(history, func(a, b entry) int { return a.Begin.Compare(b.Begin) })
-		history[len(history)-1].IsLatest = true
+		for _, e := range slices.Backward(history) {
+			if !e.IsDropped {
+				e.IsLatest = true
+				break
+			}
+		}
 		var success entry
 		for _, e := range slices.Backward(history) {
 			switch {
@@ -224,9 +232,20 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 	}
 }
 
+// LabelDroppedRuns gives refused and dropped events the state NotRun. Otherwise they count as failures, as in the
+// released output of `top`.
+func (c *Change) LabelDroppedRuns() {
+	for i, run := range c.Runs {
+		if run.IsDropped && run.State != Gone {
+			c.Runs[i] = Run{Node: run.Node, ID: run.ID, State: NotRun, Reason: run.Reason, Begin: run.Begin}
+		}
+	}
+	c.summarize()
+}
+
 // summarize sets the state of a change to the most urgent state of its runs.
 func (c *Change) summarize() {
-	for _, state := range []State{Failed, Running, Repaired, Done, Gone} {
+	for _, state := range []State{Failed, NotRun, Running, Repaired, Done, Gone} {
 		if slices.ContainsFunc(c.Runs, func(run Run) bool { return run.State == state }) {
 			c.State = state
 			break

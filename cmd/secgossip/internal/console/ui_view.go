@@ -58,6 +58,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 	}
 	runs := 0
 	for _, c := range current.ListChanges() {
+		c.LabelDroppedRuns()
 		if c.Kind == activity.KindEvent && c.State == activity.Done {
 			runs += len(c.Runs)
 			if runs > maxPageRuns {

@@ -166,6 +166,7 @@ func TestPageWorksInABrowser(t *testing.T) {
 	showHostsKeyAndEvents(c)
 	nameMissingGrants(c)
 	followFailureAndRollback(c)
+	showRefusedVersion(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
 	if fired := c.fired.Load(); fired == nil || *fired != "event x y" {
@@ -213,6 +214,26 @@ func followFailureAndRollback(c *console) {
 	c.Await(difference + " > 500")
 	c.SetColorScheme("light")
 	c.Await(difference + " < -500")
+}
+
+func showRefusedVersion(c *console) {
+	for _, width := range []int{1280, 390} {
+		view := rolloutView(fmt.Sprint("refusing-", width), 3, false)
+		view.Values[0].SetHosts(nil) // no job has a set: filter
+		view.Changes = slices.Insert(view.Changes, 0, activity.Change{
+			ID: "typo", Kind: activity.KindValue, Name: "deploy", Text: "v/3", Time: time.Now(), State: activity.NotRun,
+			Runs: []activity.Run{{Node: "web-2", State: activity.NotRun, Reason: "refused", Begin: time.Now()}},
+		})
+		c.load(view, width)
+		c.awaitText(".recent", "Not run on web-2 (refused).")
+		c.awaitText(".releases", "Show output")
+		c.awaitCount(".releases code", 0)
+		c.awaitCount(".band", 4)
+		c.Await(`[...document.querySelectorAll('.band')].map(band => band.getBoundingClientRect()).every(band => {
+			const mark = document.querySelector('.mark svg').getBoundingClientRect();
+			return mark.bottom <= band.top || mark.top >= band.bottom;
+		})`)
+	}
 }
 
 func searchManyHostsOnAPhone(c *console) {

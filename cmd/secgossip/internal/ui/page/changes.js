@@ -24,10 +24,16 @@ import {runList} from './runs.js';
 import {addressOf, call, getOption, redraw, setOption} from './state.js';
 import {timelineCard} from './timeline.js';
 
-const urgency = ['failed', 'running', 'repaired', 'done', 'gone'];
+const urgency = ['failed', 'not run', 'running', 'repaired', 'done', 'gone'];
 
 export const nodesOf = (change, state) =>
   [...new Set((change.runs ?? []).filter(run => run.state === state).map(run => run.node))].sort(compareText);
+
+// sharedReason returns the reason of the runs in a state, in parentheses, if they all have the same reason.
+function sharedReason(change, state) {
+  const reasons = [...new Set(change.runs.filter(run => run.state === state).map(run => run.reason))];
+  return reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
+}
 
 // describeResult returns the result of a change in words, with problems first.
 function describeResult(change) {
@@ -39,13 +45,12 @@ function describeResult(change) {
         : '';
   }
   if (!change.runs) return change.kind === 'event' ? 'No runs reported.' : '';
-  const [failed, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
-  const reasons = [...new Set(change.runs.filter(run => run.state === 'failed').map(run => run.reason))];
-  const reason = reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
+  const [failed, notRun, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
   const delay = change.end ? ' after ' + formatPeriod(change.time, change.end) : '';
   const doneHosts = done.length > 2 || change.partial ? plural(done.length, 'host') : listNames(done);
   return [
-    failed.length && `Failed on ${listNames(failed)}${reason}.`,
+    failed.length && `Failed on ${listNames(failed)}${sharedReason(change, 'failed')}.`,
+    notRun.length && `Not run on ${listNames(notRun)}${sharedReason(change, 'not run')}.`,
     repaired.length && `Failed on ${listNames(repaired)}, repaired${delay}.`,
     running.length && `In progress on ${listNames(running)}.`,
     gone.length && `Not completed on ${listNames(gone)} (no longer in the cluster).`,

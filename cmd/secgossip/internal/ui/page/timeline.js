@@ -8,6 +8,7 @@ const maxRows = 10;
 const tickDistance = 14; // in percent of the axis
 
 const isFailure = state => state === 'failed' || state === 'repaired';
+const isTrouble = state => isFailure(state) || state === 'not run';
 
 // listRows returns the bands, marks and absences of each host, oldest first.
 function listRows(view, {name, node, isAboutValue}) {
@@ -28,12 +29,14 @@ function listRows(view, {name, node, isAboutValue}) {
           title: titleOf(change),
         });
     }
-    const isBand = change.kind === 'value' && change.name === name;
-    for (const run of (change.runs ?? []).filter(run => isBand || (!isAboutValue && isFailure(run.state)))) {
+    const isOfValue = change.kind === 'value' && change.name === name;
+    if (isAboutValue && !isOfValue) continue;
+    for (const run of change.runs ?? []) {
       const title = `${titleOf(change)}: ${labelOf(run.state).toLowerCase()}`;
-      rows
-        .get(run.node)
-        ?.[isBand ? 'bands' : 'marks'].push({begin: Date.parse(run.begin), state: run.state, text: change.text, title});
+      const item = {begin: Date.parse(run.begin), state: run.state, text: change.text, title};
+      // After a text that was not run, the host still has its previous text.
+      if (isOfValue && run.state !== 'not run') rows.get(run.node)?.bands.push(item);
+      else if (isTrouble(run.state)) rows.get(run.node)?.marks.push(item);
     }
   }
   for (const row of rows.values()) {
@@ -54,7 +57,7 @@ function listRows(view, {name, node, isAboutValue}) {
     });
   }
   return [...rows.values()].filter(
-    row => row.bands.length || (!isAboutValue && row.marks.length + row.absences.length),
+    row => row.bands.length || row.marks.length || (!isAboutValue && row.absences.length),
   );
 }
 
@@ -146,7 +149,7 @@ export function timelineCard(view, options) {
       row[list] = row[list].filter(item => item.begin <= end && (item.end ?? item.begin + 1) > begin);
     }
     // In a large cluster, the hosts with trouble come first.
-    row.isFirst = rows.length > maxRows && itemsOf(row).some(item => isFailure(item.state));
+    row.isFirst = rows.length > maxRows && itemsOf(row).some(item => isTrouble(item.state));
   }
   rows.sort((a, b) => b.isFirst - a.isFirst || compareText(a.name, b.name));
   const aside = h('span.soft', `${options.name} · long pauses are shortened`);
