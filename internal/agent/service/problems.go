@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connectproto"
@@ -40,6 +41,22 @@ func newRefusal(status connect.Code, err error) error {
 		return refusal.WithDetail(detail)
 	}
 	return refusal
+}
+
+// newKeeperError returns the RPC error for err. If this host could not write its keyring, revocations or invitations,
+// the error names the host, because a client with several agents has not chosen it. The error then has the code of
+// problem.FilesUnwritable.
+func (s *service) newKeeperError(status connect.Code, err error) error {
+	if isUnwritten(err) {
+		err = problem.FilesUnwritable.Wrap(fmt.Errorf("keeper %s: %w", s.Node.Name(), err), "")
+	}
+	return newRefusal(status, err)
+}
+
+// isUnwritten reports whether err means that the keyring, the revocations or the invitations could not be written.
+func isUnwritten(err error) bool {
+	found, ok := errors.AsType[*problem.Problem](err)
+	return errors.Is(err, secgossip.ErrUnwritten) || (ok && found.Code == problem.FilesUnwritable.Code)
 }
 
 // newNameRefusal returns the RPC error for an invitation with a name that the member holder already has.
