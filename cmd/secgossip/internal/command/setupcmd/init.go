@@ -2,6 +2,7 @@ package setupcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -31,12 +32,19 @@ func warnOfLostPassphrase(e *cli.Env) {
 	e.Warn(strings.ToLower(strings.TrimSuffix(lostPassphraseText, ".")))
 }
 
+// initCommand holds the flags of `init`.
+type initCommand struct {
+	e             *cli.Env
+	cluster, node string
+	destination   string // --via
+	life          time.Duration
+	passphrase    prompt.NewSource
+	agent         startup.AgentSetup
+}
+
 // NewInitCmd returns the command `init`.
 func NewInitCmd(e *cli.Env) *cobra.Command {
-	var cluster, node, destination string
-	var passphrase prompt.NewSource
-	var life time.Duration
-	var agent startup.AgentSetup
+	c := &initCommand{e: e}
 	cmd := &cobra.Command{
 		Use:   "init --cluster NAME --node NAME",
 		Short: "Create a cluster and its first keeper",
@@ -45,93 +53,112 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 
   # Create a cluster on this host, with a random passphrase in root.pass
   secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass`,
-		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) (err error) {
-			req := homedir.InitRequest{RPCAddr: pkiflag.ClientRPC(e), WorkFactor: e.WorkFactor, Life: life}
-			if req.Cluster, err = pkiflag.ParseName("--cluster", cluster); err != nil {
-				return err
-			}
-			if req.Node, err = pkiflag.ParseName("--node", node); err != nil {
-				return err
-			}
-			if err := pkiflag.CheckLifetime(life); err != nil {
-				return err
-			}
-			first, err := agent.FirstSettings()
-			if err != nil {
-				return err
-			}
-			if destination != "" {
-				return initVia(cmd.Context(), e, home, destination, req, first, passphrase)
-			}
-			if cli.IsLocalAddress(e.RPCAddr) {
-				first.RPCAddr = e.RPCAddr
-			}
-			if e.RPCAddr == "" && settings.RPCAddrOf(home) != "" || strings.HasPrefix(e.RPCAddr, ":") {
-				req.RPCAddr = "" // the operator's client uses the address in the settings
-			}
-			if req.Config, err = first.MarshalFor(home); err != nil {
-				return fmt.Errorf("%w: %w", session.ErrUsage, err)
-			}
-			if err := cmp.Or(passphrase.CheckFlags(home), home.CheckNew(), agent.CheckStartable(home)); err != nil {
-				return err // fail before the passphrase prompt
-			}
-			ctx, stop := cli.UntilSignal(cmd.Context())
-			defer stop()
-			if req.Passphrase, err = e.Prompter.ObtainNewPassphrase(ctx,
-				passphrase, "Passphrase for the root key: "); err != nil {
-				return err
-			}
-			defer clear(req.Passphrase)
-			if err := home.Init(ctx, req, time.Now()); err != nil {
-				return err
-			}
-			e.RecordChange("cluster %s was created in %s", cluster, home)
-			if err := agent.PrepareAndStartService(cmd.Context()); err != nil {
-				warnOfLostPassphrase(e) // the root key already exists
-				return err
-			}
-			if e.JSON {
-				warnOfLostPassphrase(e)
-			}
-			return e.PrintResult(map[string]string{"cluster": cluster, "node": node, "home": string(home)},
-				func(w io.Writer) {
-					fmt.Fprintf(w, "Created cluster %q with %s as its first keeper. Its files are in %s.\n\n",
-						cluster, node, home)
-					if passphrase.FileToCreate != "" {
-						fmt.Fprintf(w, "The root key's passphrase is in %s.\n",
-							term.SafeText(passphrase.FileToCreate))
-					}
-					fmt.Fprint(w, lostPassphraseText+"\n\n")
-					if e.RPCAddr != first.RPCAddr {
-						fmt.Fprintf(w, "Commands will connect to the agent at %s, which is not a local address. "+
-							"Set rpc-addr in config.yaml to one of this host's addresses.\n\n",
-							term.SafeText(e.RPCAddr))
-					}
-					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-						fmt.Fprintf(w, "This host advertises its private address, %s. "+
-							"If you have hosts on other networks, "+
-							"set `advertise` in config.yaml to its public address%s.\n\n", own, agent.RestartText())
-					}
-					fmt.Fprintln(w, agent.StartText(home))
-					fmt.Fprint(w, e.Hint("To add another host, run {} here, "+
-						"then paste the invitation into {} on that host.\n\n",
-						problem.Here("secgossip invite NAME"), problem.OnOther("secgossip enroll")))
-					fmt.Fprint(w, e.Hint("Then move the root key to a backup with {}. "+
-						"Store FILE and its passphrase off this host. You need both to recover the cluster.\n",
-						problem.Here("secgossip pki move-root FILE")))
-				})
-		}),
+		RunE: e.WithHome(c.run),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
-	flags.StringVar(&node, "node", "", "use `NAME` as the name of the first host")
-	flags.StringVar(&destination, "via", "", "keep the root key here, and set up `HOST` as the first keeper over ssh")
-	agent.AddFlags(flags)
-	flags.DurationVar(&life, "life", homedir.NodeLife,
+	flags.StringVar(&c.cluster, "cluster", "", "use `NAME` as the name of the cluster")
+	flags.StringVar(&c.node, "node", "", "use `NAME` as the name of the first host")
+	flags.StringVar(&c.destination, "via", "", "keep the root key here, and set up `HOST` as the first keeper over ssh")
+	c.agent.AddFlags(flags)
+	flags.DurationVar(&c.life, "life", homedir.NodeLife,
 		"lifetime of the host's and the operator's certificates")
-	pkiflag.AddNewPassphraseFlags(flags, &passphrase, "passphrase-file",
+	pkiflag.AddNewPassphraseFlags(flags, &c.passphrase, "passphrase-file",
 		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd
+}
+
+func (c *initCommand) run(cmd *cobra.Command, _ []string, home homedir.Home) error {
+	req, err := c.parseFlags()
+	if err != nil {
+		return err
+	}
+	first, err := c.agent.FirstSettings()
+	if err != nil {
+		return err
+	}
+	if c.destination != "" {
+		return initVia(cmd.Context(), c.e, home, c.destination, req, first, c.passphrase)
+	}
+	return c.initHere(cmd.Context(), home, req, first)
+}
+
+// parseFlags checks the names and the lifetime, and returns them as a request.
+func (c *initCommand) parseFlags() (req homedir.InitRequest, err error) {
+	req = homedir.InitRequest{RPCAddr: pkiflag.ClientRPC(c.e), WorkFactor: c.e.WorkFactor, Life: c.life}
+	if req.Cluster, err = pkiflag.ParseName("--cluster", c.cluster); err != nil {
+		return req, err
+	}
+	if req.Node, err = pkiflag.ParseName("--node", c.node); err != nil {
+		return req, err
+	}
+	return req, pkiflag.CheckLifetime(c.life)
+}
+
+// initHere creates a cluster whose first keeper is this host.
+func (c *initCommand) initHere(
+	ctx context.Context, home homedir.Home, req homedir.InitRequest, first settings.InitialConfig,
+) (err error) {
+	e := c.e
+	if cli.IsLocalAddress(e.RPCAddr) {
+		first.RPCAddr = e.RPCAddr
+	}
+	if (e.RPCAddr == "" && settings.RPCAddrOf(home) != "") || strings.HasPrefix(e.RPCAddr, ":") {
+		req.RPCAddr = "" // the operator's client uses the address in the settings
+	}
+	if req.Config, err = first.MarshalFor(home); err != nil {
+		return fmt.Errorf("%w: %w", session.ErrUsage, err)
+	}
+	if err := cmp.Or(c.passphrase.CheckFlags(home), home.CheckNew(), c.agent.CheckStartable(home)); err != nil {
+		return err // fail before the passphrase prompt
+	}
+
+	signalCtx, stop := cli.UntilSignal(ctx)
+	defer stop()
+	req.Passphrase, err = e.Prompter.ObtainNewPassphrase(signalCtx, c.passphrase, "Passphrase for the root key: ")
+	if err != nil {
+		return err
+	}
+	defer clear(req.Passphrase)
+	if err := home.Init(signalCtx, req, time.Now()); err != nil {
+		return err
+	}
+	e.RecordChange("cluster %s was created in %s", c.cluster, home)
+
+	if err := c.agent.PrepareAndStartService(ctx); err != nil {
+		warnOfLostPassphrase(e) // the root key already exists
+		return err
+	}
+	if e.JSON {
+		warnOfLostPassphrase(e)
+	}
+	view := map[string]string{"cluster": c.cluster, "node": c.node, "home": string(home)}
+	return e.PrintResult(view, func(w io.Writer) { c.writeResult(w, home, first) })
+}
+
+// writeResult describes the new cluster and the next steps.
+func (c *initCommand) writeResult(w io.Writer, home homedir.Home, first settings.InitialConfig) {
+	fmt.Fprintf(w, "Created cluster %q with %s as its first keeper. Its files are in %s.\n\n", c.cluster, c.node, home)
+	if c.passphrase.FileToCreate != "" {
+		fmt.Fprintf(w, "The root key's passphrase is in %s.\n", term.SafeText(c.passphrase.FileToCreate))
+	}
+	fmt.Fprint(w, lostPassphraseText+"\n\n")
+	if c.e.RPCAddr != first.RPCAddr {
+		fmt.Fprintf(w, "Commands will connect to the agent at %s, which is not a local address. "+
+			"Set rpc-addr in config.yaml to one of this host's addresses.\n\n",
+			term.SafeText(c.e.RPCAddr))
+	}
+	if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
+		fmt.Fprintf(w, "This host advertises its private address, %s. "+
+			"If you have hosts on other networks, "+
+			"set `advertise` in config.yaml to its public address%s.\n\n", own, c.agent.RestartText())
+	}
+	fmt.Fprintln(w, c.agent.StartText(home))
+	fmt.Fprint(w, c.e.Hint("To add another host, run {} here, "+
+		"then paste the invitation into {} on that host.\n\n",
+		problem.Here("secgossip invite NAME"), problem.OnOther("secgossip enroll")))
+	fmt.Fprint(w, c.e.Hint("Then move the root key to a backup with {}. "+
+		"Store FILE and its passphrase off this host. You need both to recover the cluster.\n",
+		problem.Here("secgossip pki move-root FILE")))
 }
 
 // hostAddresses returns the global unicast addresses of this host, including private addresses.
