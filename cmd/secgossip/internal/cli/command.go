@@ -98,6 +98,11 @@ func Subcommand(cmd *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
+// pathOf returns the key of cmd in session.Commands.
+func pathOf(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+}
+
 // HideCommands removes commands from the help, because users rarely type them. The commands still work and
 // keep their manual pages.
 func HideCommands(commands ...*cobra.Command) []*cobra.Command {

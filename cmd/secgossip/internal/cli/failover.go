@@ -2,8 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +12,8 @@ import (
 
 // isClusterCommand reports whether cmd may use any agent of the client.
 func isClusterCommand(cmd *cobra.Command) bool {
-	name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
-	return slices.Contains(session.ClusterCommands, name) ||
+	name := pathOf(cmd)
+	return session.Commands[name].CanFailOver ||
 		(name == "handlers runs" && cmd.Flags().Changed("node")) ||
 		(name == "handlers" && cmd.Flag("all").Value.String() == "true")
 }

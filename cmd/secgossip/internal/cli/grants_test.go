@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -29,8 +30,8 @@ func TestCommandLineDeterminesTheNeededGrants(t *testing.T) {
 }
 
 func TestGrantsOfCommandsAreValid(t *testing.T) {
-	for command, grants := range commandGrants {
-		if _, err := rpcauth.ParseGrants(grants); err != nil {
+	for command, row := range session.Commands {
+		if _, err := rpcauth.ParseGrants(row.Grants); err != nil && len(row.Grants) > 0 {
 			t.Errorf("%s: got %v, want valid grants", command, err)
 		}
 	}
