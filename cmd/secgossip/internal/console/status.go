@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -70,6 +71,6 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 // a group can lose hundreds in a day.
 func VanishedText(names []string) string {
 	const most = 8
-	list := ListSomeHosts(lists.Convert(names, term.SafeText), most)
+	list := scalar.JoinAtMost(lists.Convert(names, term.SafeText), ", ", most)
 	return "these temporary hosts have vanished and are not expected back: " + list
 }

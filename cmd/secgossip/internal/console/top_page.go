@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -79,7 +80,7 @@ func (p TopPage) keyText() string {
 	text := fmt.Sprintf("epoch %d for %s, used by %d of %d hosts",
 		keys.PrimaryEpoch, formatAge(age), len(keys.Nodes)-len(unconfirmed), len(keys.Nodes))
 	if len(unconfirmed) > 0 {
-		text += "; not confirmed: " + ListSomeHosts(unconfirmed, maxNamedHosts)
+		text += "; not confirmed: " + scalar.JoinAtMost(unconfirmed, ", ", maxNamedHosts)
 	}
 	return text
 }

@@ -52,7 +52,7 @@ func (p TopPage) valueLines() []string {
 }
 
 func describeGroup(g activity.Group) string {
-	text, nodes := term.Shorten(g.Text, maxCellWidth), ListSomeHosts(g.Nodes, maxNamedHosts)
+	text, nodes := term.Shorten(g.Text, maxCellWidth), scalar.JoinAtMost(g.Nodes, ", ", maxNamedHosts)
 	switch g.State {
 	case activity.Failed:
 		return fmt.Sprintf("%s FAILED on %s", text, nodes)
@@ -108,10 +108,10 @@ func (p TopPage) changeLines(limit int) []string {
 func outcomeText(c activity.Change) string {
 	var parts []string
 	if nodes := c.Nodes(activity.Failed); len(nodes) > 0 {
-		parts = append(parts, "FAILED on "+ListSomeHosts(nodes, maxNamedHosts))
+		parts = append(parts, "FAILED on "+scalar.JoinAtMost(nodes, ", ", maxNamedHosts))
 	}
 	if nodes := c.Nodes(activity.Repaired); len(nodes) > 0 {
-		parts = append(parts, "failed on "+ListSomeHosts(nodes, maxNamedHosts)+" (repaired)")
+		parts = append(parts, "failed on "+scalar.JoinAtMost(nodes, ", ", maxNamedHosts)+" (repaired)")
 	}
 	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
 		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
@@ -126,9 +126,6 @@ func outcomeText(c activity.Change) string {
 	}
 	return "[" + strings.Join(parts, ", ") + "] "
 }
-
-// ListSomeHosts names at most limit hosts, and counts the other hosts.
-func ListSomeHosts(nodes []string, limit int) string { return scalar.JoinAtMost(nodes, ", ", limit) }
 
 func tableLines(rows [][]string) []string {
 	var text strings.Builder
