@@ -1,9 +1,6 @@
 package crashes
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -15,86 +12,96 @@ import (
 )
 
 var (
-	seed      = flag.Uint64("seed", 21, "seed of the random steps")
-	stepCount = flag.Int("steps", 16, "number of random steps")
+	seed       = flag.Uint64("seed", 21, "seed of the random steps")
+	searchTime = flag.Duration("search", 0, "how long to try new seeds, instead of -seed")
 )
 
-// TestCommandsReportWhatHappened stops, kills and starts three real agents at random, and compares the output of
-// `event --wait=done` with the lines that their handlers write. It covers what internal/test/sim replaces: processes,
-// signals, the sandbox and the kernel. The seed determines the steps, but not their timing.
+// TestCommandsReportWhatHappened runs each kind of job on three real agents, under random faults. It compares the
+// reports of the commands with the ledgers that the jobs write:
+//
+//   - A job that is `done` ran to its end, a job that is `not run` never started, and no event starts twice.
+//   - An accepted event has run, was replaced, or is reported.
+//   - A version never goes back, and printed output is complete or marked.
+//
+// It covers the parts that internal/test/sim replaces: processes, signals, the sandbox and the kernel. The seed
+// determines the steps, but not their timing.
 func TestCommandsReportWhatHappened(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
-	c, random := newCluster(t, 3), rand.New(rand.NewPCG(*seed, 0))
-	for step := range *stepCount {
-		n := c.nodes[random.IntN(len(c.nodes))]
-		switch choice := random.IntN(6); {
-		case !n.IsRunning():
-			c.must(c.Start(t.Context(), n))
-		case choice == 0:
-			c.must(n.Stop())
-		case choice == 1:
-			c.must(n.Kill())
-		default:
-			c.fireAndCompare(n)
-		}
-		t.Logf("after step %d, %s runs: %t", step+1, n.Name, n.IsRunning())
+	runSeed := func(seed uint64) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed).run() })
 	}
-	for _, n := range c.nodes {
-		if !n.IsRunning() {
-			c.must(c.Start(t.Context(), n))
-		}
+	if *searchTime == 0 {
+		runSeed(*seed)
 	}
-	c.must(lab.AwaitFor(t.Context(), 2*time.Minute, c.checkReported))
-}
-
-// fireAndCompare fires an event, and checks the state of each host and the exit code.
-func (c *cluster) fireAndCompare(at *lab.Node) {
-	out, err := c.Ask(c.Context(), c.nodes[0].Name, at, "--json", "event", "--ttl=1h", "--wait=done:2s", "x")
-	var report struct {
-		ID    string `json:"event_id"`
-		Hosts []struct{ Node, State string }
-	}
-	if problem := json.Unmarshal([]byte(out), &report); problem != nil {
-		c.Fatalf("event at %s printed %q, want JSON: %v", at.Name, out, errors.Join(err, problem))
-	}
-	c.acceptedIDs = append(c.acceptedIDs, report.ID)
-	done := 0
-	for _, h := range report.Hosts {
-		if h.State == "done" && c.hasRun(h.Node, report.ID) {
-			done++
-		} else if h.State == "done" || h.State == "no handler" {
-			c.Errorf("event reports %q for %s on %s, want a state that fits the handler's output", h.State, report.ID, h.Node)
-		}
-	}
-	if (err == nil) != (done == len(c.nodes)) {
-		c.Errorf("event printed %s and ended with %v, want success exactly if all hosts are done", out, err)
+	for deadline := time.Now().Add(*searchTime); time.Now().Before(deadline); {
+		runSeed(uint64(rand.Uint32()))
 	}
 }
 
-func (c *cluster) hasRun(node, id string) bool {
-	ids, err := lab.ReadLines(c.Output(node))
-	c.must(err)
-	return slices.Contains(ids, id)
+// trial holds the cluster and the history of one seed.
+type trial struct {
+	*cluster
+	random *rand.Rand
+	isDown map[*lab.Node]bool // the test has stopped or killed the agent
+
+	requests      []*request // oldest first
+	requestCounts map[job]int
+	value         *request // latest value
 }
 
-// checkReported returns an error until each host has run each event once. If a kill has prevented a run,
-// `handlers outcome` must report that.
-func (c *cluster) checkReported(ctx context.Context) error {
-	for _, n := range c.nodes {
-		if _, twice := c.countRuns(n); twice > 0 {
-			return lab.MarkFinal(fmt.Errorf("%s has run %d events twice, want none", n.Name, twice))
-		}
-		for _, id := range c.acceptedIDs {
-			if c.hasRun(n.Name, id) {
-				continue
-			}
-			_, err := c.Ask(ctx, c.nodes[0].Name, n, "handlers", "outcome", id)
-			if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 {
-				return fmt.Errorf("%s has not run %s, and handlers outcome ended with %v, want exit code 1", n.Name, id, err)
-			}
+func newTrial(t *testing.T, seed uint64) *trial {
+	return &trial{
+		cluster: newCluster(t, 3, writeAllJobs), random: rand.New(rand.NewPCG(seed, 0)),
+		isDown: make(map[*lab.Node]bool), requestCounts: make(map[job]int),
+	}
+}
+
+func (tr *trial) run() {
+	defer tr.logLedgers()
+	for _, next := range tr.listSteps() {
+		n := pick(tr, tr.nodes...)
+		tr.start(n, pick(tr, tr.nodes...)) // other agents stay down
+		next(n)
+	}
+	tr.startAll()
+	for _, r := range tr.requests {
+		if r.id != "" && !r.isValue {
+			tr.awaitOutcome(r)
 		}
 	}
-	return nil
+	tr.awaitValue()
+	for _, n := range tr.nodes {
+		tr.checkRunCounts(n.Name)
+		tr.checkRunOrder(n.Name)
+	}
+}
+
+func (tr *trial) keeper() *lab.Node { return tr.nodes[0] }
+
+func (tr *trial) listRunning() []*lab.Node {
+	return slices.DeleteFunc(slices.Clone(tr.nodes), func(n *lab.Node) bool { return tr.isDown[n] })
+}
+
+// pick returns a random option.
+func pick[T any](tr *trial, options ...T) T { return options[tr.random.IntN(len(options))] }
+
+func (tr *trial) pickDuration(limit time.Duration) time.Duration {
+	return time.Duration(tr.random.Int64N(int64(limit)))
+}
+
+// logStep logs a line with the time, so that a reader can compare it with the logs of the agents.
+func (tr *trial) logStep(format string, args ...any) {
+	tr.Logf("%s %s", time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+}
+
+// logLedgers logs all ledgers if the test has failed.
+func (tr *trial) logLedgers() {
+	if !tr.Failed() {
+		return
+	}
+	for _, n := range tr.nodes {
+		tr.Logf("the ledger of %s: %v", n.Name, tr.readLedger(n.Name))
+	}
 }

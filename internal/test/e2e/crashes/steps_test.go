@@ -1,0 +1,126 @@
+package crashes
+
+import (
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/lab"
+)
+
+// step is a command or a fault. The agent of n is running when the step begins.
+type step func(n *lab.Node)
+
+// listSteps returns the steps of a seed in random order. Each seed has each kind of step.
+func (tr *trial) listSteps() []step {
+	steps := []step{
+		tr.stop, tr.stop, tr.kill, tr.kill, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
+		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog,
+		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
+		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
+	}
+	for _, j := range listJobs() {
+		steps = append(steps,
+			func(n *lab.Node) { tr.sendAndCompare(n, tr.newRequest(j)) },
+			func(n *lab.Node) { tr.disturbBurst(n, j) })
+	}
+	tr.random.Shuffle(len(steps), func(a, b int) { steps[a], steps[b] = steps[b], steps[a] })
+	return steps
+}
+
+// start starts the agents that are not running.
+func (tr *trial) start(nodes ...*lab.Node) {
+	for _, n := range nodes {
+		if !tr.isDown[n] {
+			continue
+		}
+		tr.logStep("start %s", n.Name)
+		tr.must(tr.Start(tr.Context(), n))
+		tr.isDown[n] = false
+	}
+	tr.must(lab.CheckRunning(nodes))
+}
+
+// startAll starts the agents that are not running, and waits until they have joined.
+func (tr *trial) startAll() {
+	tr.start(tr.nodes...)
+	tr.must(tr.AwaitAlive(tr.Context(), tr.keeper().Name, tr.nodes))
+}
+
+func (tr *trial) stop(n *lab.Node) {
+	tr.logStep("stop %s", n.Name)
+	tr.must(n.Stop())
+	tr.isDown[n] = true
+}
+
+func (tr *trial) kill(n *lab.Node) {
+	tr.logStep("kill %s", n.Name)
+	if err := n.Kill(); err != nil {
+		tr.Errorf("cannot kill %s: %v", n.Name, err)
+	}
+	tr.isDown[n] = true
+	for _, r := range tr.requests {
+		r.hosts[n.Name].isAtRisk = true
+	}
+}
+
+// reload changes all jobs of a host.
+func (tr *trial) reload(n *lab.Node) {
+	tr.logStep("reload %s", n.Name)
+	tr.writeJobSettings(n.Name, time.Hour-tr.pickDuration(30*time.Minute).Round(time.Second))
+	_, err := tr.Lab.Run(tr.Context(), lab.Command{Args: []string{"--home", tr.PathOf(n.Name), "reload"}})
+	tr.must(err)
+}
+
+// setValue sets a new value and waits for it. It then sets another value, and disturbs a host during that run.
+func (tr *trial) setValue(n *lab.Node) {
+	tr.start(tr.keeper())
+	tr.sendAndCompare(tr.keeper(), tr.newValue())
+	release := tr.hold(n, tr.newValue())
+	tr.send(tr.keeper(), tr.value)
+	tr.awaitEntry(n.Name, startMark, tr.value)
+	pick(tr, tr.kill, tr.reload)(n)
+	release()
+}
+
+func (tr *trial) newValue() *request {
+	tr.value = tr.newRequest(valueJob)
+	tr.value.isValue = true
+	return tr.value
+}
+
+// fireInvalid fires a payload that no action accepts.
+func (tr *trial) fireInvalid(n *lab.Node) {
+	r := tr.newRequest(pick(tr, plainJob, choiceJob, addressJob, versionJob, valueJob))
+	r.argument = "in/valid"
+	r.isInvalid = true
+	tr.sendAndCompare(n, r)
+}
+
+// disturbBurst fires several events without a wait, and causes a fault while they are delivered, queued or running.
+func (tr *trial) disturbBurst(n *lab.Node, j job) {
+	for range 3 {
+		r := tr.newRequest(j)
+		r.canCoalesce = pick(tr, false, true)
+		tr.send(pick(tr, tr.listRunning()...), r)
+	}
+	time.Sleep(tr.pickDuration(maxRunTime)) // a random moment
+	pick(tr, tr.kill, tr.stop, tr.reload)(n)
+}
+
+// killDuringWait kills an agent while a command waits at another agent.
+func (tr *trial) killDuringWait(n *lab.Node) {
+	tr.startAll()
+	victim := n
+	for victim == n {
+		victim = pick(tr, tr.nodes...)
+	}
+	r := tr.newRequest(pick(tr, listJobs()...))
+	delay := tr.pickDuration(maxRunTime)
+	var killer sync.WaitGroup
+	defer killer.Wait()
+	killer.Go(func() {
+		time.Sleep(delay)
+		tr.kill(victim)
+	})
+	tr.sendAndCompare(n, r)
+}
