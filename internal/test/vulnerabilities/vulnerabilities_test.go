@@ -17,7 +17,7 @@ const (
 	modified = `"modified": "2026-01-01T00:00:00Z"`
 )
 
-// scan runs the target on a small package. The database lists strings.ReplaceAll as vulnerable before a Go version.
+// scan runs the target on a small package. The database lists strings.NewReplacer as vulnerable before a Go version.
 func scan(t *testing.T, fixedVersion string) (output string, err error) {
 	file := func(format string, args ...any) *fstest.MapFile {
 		return &fstest.MapFile{Data: fmt.Appendf(nil, format, args...)}
@@ -29,7 +29,7 @@ func scan(t *testing.T, fixedVersion string) (output string, err error) {
 		"ID/" + id + ".json": file(`{"id": %q, %s, "database_specific": {}, "affected": [{
 			"package": {"name": "stdlib", "ecosystem": "Go"},
 			"ranges": [{"type": "SEMVER", "events": [{"introduced": "0"}, {"fixed": %q}]}],
-			"ecosystem_specific": {"imports": [{"path": "strings", "symbols": ["ReplaceAll"]}]}}]}`,
+			"ecosystem_specific": {"imports": [{"path": "strings", "symbols": ["NewReplacer"]}]}}]}`,
 			id, modified, fixedVersion),
 	}); err != nil {
 		t.Fatal(err)
