@@ -182,7 +182,10 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 		t.Errorf("tags: got %v, want exit code 1 and the reason", err)
 	}
 	_, err = f.Ask(t.Context(), operator, a.Node, "ban", "c")
-	f.must(err)
+	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 5 ||
+		!strings.Contains(refusal.Stderr, "not reached: b") {
+		t.Errorf("ban: got %v, want exit code 5, because b must not confirm an unsaved revocation", err)
+	}
 	f.await(lab.Patience, func(ctx context.Context) error {
 		out, err := f.Ask(ctx, operator, b.Node, "status")
 		refusal, ok := errors.AsType[*lab.CommandError](err)
