@@ -37,7 +37,7 @@ func (tr *trial) expireBacklog(n *lab.Node, j job) {
 	r.hasShortLife = true
 	tr.send(n, r)
 	time.Sleep(shortLife)
-	tr.kill(n)
+	tr.killAgent(n)
 	release()
 	tr.start(n)
 	tr.sendAndCompare(n, tr.newRequest(j))
@@ -54,7 +54,7 @@ func (tr *trial) killDuringPause(n *lab.Node) {
 	release()
 	tr.awaitEntry(n.Name, endMark, first)
 	time.Sleep(actionPause / 4) // a moment within the pause
-	tr.kill(n)
+	tr.killAgent(n)
 	isLate := time.Now().After(earliestStart)
 	tr.start(n)
 	if isLate {
@@ -82,5 +82,5 @@ func (tr *trial) evictWithBacklog(n *lab.Node) {
 		tr.Fatalf("%q confirmed the eviction, want also %s: %s", eviction.Confirmed, n.Name, stderr)
 	}
 	r.hosts[n.Name].isRuledOut = true
-	pick(tr, tr.kill, tr.reload)(n)
+	pick(tr, tr.killAgent, tr.reload)(n)
 }

@@ -34,7 +34,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		t.Skip("starts many processes")
 	}
 	runSeed := func(seed uint64) {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed).run() })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed).runSteps() })
 	}
 	if *searchTime == 0 {
 		runSeed(*seed)
@@ -62,7 +62,7 @@ func newTrial(t *testing.T, seed uint64) *trial {
 	}
 }
 
-func (tr *trial) run() {
+func (tr *trial) runSteps() {
 	defer tr.logLedgers()
 	tr.must(lab.Await(tr.Context(), tr.checkMembersSaved))
 	for _, next := range tr.listSteps() {

@@ -13,7 +13,7 @@ type step func(n *lab.Node)
 // listSteps returns the steps of a seed in random order. Each seed has each kind of step.
 func (tr *trial) listSteps() []step {
 	steps := []step{
-		tr.stop, tr.stop, tr.kill, tr.kill, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
+		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
 		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog,
 		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
 		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
@@ -52,7 +52,7 @@ func (tr *trial) stop(n *lab.Node) {
 	tr.isDown[n] = true
 }
 
-func (tr *trial) kill(n *lab.Node) {
+func (tr *trial) killAgent(n *lab.Node) {
 	tr.logStep("kill %s", n.Name)
 	if err := n.Kill(); err != nil {
 		tr.Errorf("cannot kill %s: %v", n.Name, err)
@@ -78,7 +78,7 @@ func (tr *trial) setValue(n *lab.Node) {
 	release := tr.hold(n, tr.newValue())
 	tr.send(tr.keeper(), tr.value)
 	tr.awaitEntry(n.Name, startMark, tr.value)
-	pick(tr, tr.kill, tr.reload)(n)
+	pick(tr, tr.killAgent, tr.reload)(n)
 	release()
 }
 
@@ -104,7 +104,7 @@ func (tr *trial) disturbBurst(n *lab.Node, j job) {
 		tr.send(pick(tr, tr.listRunning()...), r)
 	}
 	time.Sleep(tr.pickDuration(maxRunTime)) // a random moment
-	pick(tr, tr.kill, tr.stop, tr.reload)(n)
+	pick(tr, tr.killAgent, tr.stop, tr.reload)(n)
 }
 
 // killDuringWait kills an agent while a command waits at another agent.
@@ -120,7 +120,7 @@ func (tr *trial) killDuringWait(n *lab.Node) {
 	defer killer.Wait()
 	killer.Go(func() {
 		time.Sleep(delay)
-		tr.kill(victim)
+		tr.killAgent(victim)
 	})
 	tr.sendAndCompare(n, r)
 }

@@ -53,7 +53,7 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 
   # Create a cluster on this host, with a random passphrase in root.pass
   secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass`,
-		RunE: e.WithHome(c.run),
+		RunE: e.WithHome(c.runInit),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&c.cluster, "cluster", "", "use `NAME` as the name of the cluster")
@@ -67,7 +67,7 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func (c *initCommand) run(cmd *cobra.Command, _ []string, home homedir.Home) error {
+func (c *initCommand) runInit(cmd *cobra.Command, _ []string, home homedir.Home) error {
 	req, err := c.parseFlags()
 	if err != nil {
 		return err
