@@ -142,6 +142,7 @@ func TestFirstMemberHidesNoMissedEvent(t *testing.T) {
 			time.Sleep(time.Second)
 			c.net.Unblock(a.addr.Addr(), b.addr.Addr())
 			time.Sleep(30 * time.Second)
+			b.join(a) // a random push/pull may not reach a second member before the restart
 			a.revoke(VerbEvict, "d")
 			time.Sleep(time.Minute)
 			b.stop()
