@@ -44,12 +44,12 @@ func (a *AgentSetup) AddFlags(flags *pflag.FlagSet) {
 // AddSettingFlags adds the flags for the first settings of a host.
 func (a *AgentSetup) AddSettingFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&a.advertise, "advertise", nil,
-		"advertise the public `ADDRESS[:PORT]` to other hosts; saved in config.yaml; repeatable")
+		"advertise the public `ADDRESS[:PORT]` to other hosts; saved in the settings; repeatable")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil,
-		"run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
+		"run `[FILTER=]PROGRAM` on events; saved in the settings; repeatable")
 	flags.StringArrayVar(&a.WritablePaths, "handler-writable", nil,
-		"allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
-	flags.BoolVar(&a.hasNetwork, "handler-network", false, "allow handlers to use the network; saved in config.yaml")
+		"allow handlers to write to `FOLDER`, and create it for them; saved in the settings; repeatable")
+	flags.BoolVar(&a.hasNetwork, "handler-network", false, "allow handlers to use the network; saved in the settings")
 }
 
 // FirstSettings validates the flags and returns the initial settings of the new home.
