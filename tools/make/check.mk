@@ -75,6 +75,9 @@ UNWATCHED := $(foreach package,crypto/internal/fips140 golang.org/x/crypto,-gcfl
 # The scripts that also run as root and with the race detector. `make agents` runs all scripts.
 MAIN_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
 
+# The parts of ./handler that every target tests together with that package.
+HANDLER_PARTS := ./handler/internal/diagnose ./handler/internal/programs
+
 # CONCURRENT lists the packages whose code or tests start goroutines. It omits test tools, packages that `races` names
 # itself, and packages whose tests mostly wait for processes, passphrases or a browser.
 CONCURRENT = $(filter-out ./secgossip ./cmd/secgossip ./bench ./compat ./tools/% ./internal/test/% %/sandbox %/systemd \
@@ -98,7 +101,7 @@ race: ## A cluster and a real agent pass with the race detector
 
 .PHONY: races
 races: ## Packages that start goroutines pass with the race detector
-	$(RACE) $(TESTFLAGS) $(CONCURRENT)
+	$(RACE) $(TESTFLAGS) $(CONCURRENT) $(HANDLER_PARTS)
 	@$(RACE) -short -run '$(call tests,$(RACE_FILES:%=secgossip/%_test.go))' $(TESTFLAGS) ./secgossip
 	$(RACE) -short $(TESTFLAGS) ./cmd/secgossip ./cmd/secgossip/internal/command/...
 	$(RACE) -run 'Scripts/^($(MAIN_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
@@ -116,7 +119,7 @@ LONG = $(filter-out ./secgossip ./cmd/secgossip ./bench% ./compat% ./tools/% ./i
 .PHONY: agents
 agents: lab-programs ## All other long tests pass, also those of real agents
 	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip ./internal/test/e2e/releases \
-		./internal/test/e2e/... $(LONG)
+		./internal/test/e2e/... $(LONG) $(HANDLER_PARTS)
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat

@@ -4,7 +4,7 @@
 # Elsewhere, root runs the test files that mention the user. In the scripts, an agent of root gives up privileges that
 # an ordinary user never has.
 ROOT_PACKAGES := ./internal/test/e2e/field ./internal/test/lab ./internal/host/systemd ./handler \
-	./handler/internal/diagnose ./handler/internal/programs ./handler/internal/sandbox ./internal/host/disk
+	$(HANDLER_PARTS) ./handler/internal/sandbox ./internal/host/disk
 ROOT_FILES = $(filter-out $(addsuffix /%,$(ROOT_PACKAGES) ./internal/test/e2e/manual ./internal/test/e2e/packaging), \
 	$(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|SkipPrivileged|SkipWithoutCapability|Skip.*(needs|takes) root' --include='*_test.go' .))
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
