@@ -13,7 +13,9 @@ import (
 )
 
 // runGuard is a shell that kills a job if this process is killed. The guard holds the lock of the run until then.
-// Pdeathsig would reach only the command's own shell.
+//
+// The job has no Pdeathsig. SIGKILL would detach the shell's children before the guard has found them. SIGSTOP can
+// arrive before execve(2), and the stopped child would keep all locks of this process for ever.
 type runGuard struct {
 	cmd   *exec.Cmd
 	input io.WriteCloser
@@ -22,19 +24,46 @@ type runGuard struct {
 // killArgument is the first argument that makes this program kill a job.
 const killArgument = "secgossip-kill-action"
 
-// guardScript reads the process id of a job's shell, and kills that job unless a second line follows. Descriptor 3 is
-// this program. If the program cannot start, the guard kills at least the shell's group.
+// guardScript reads the process id of a job's shell, and kills that job unless a second line follows. The guard first
+// stops the shell, which then starts no further command and keeps its children. Descriptor 3 is this program. If the
+// program cannot start, the guard kills at least the shell's group.
 const guardScript = `read -r leader && [ "$leader" ] && ! read -r finished && ` +
-	`{ /proc/self/fd/3 ` + killArgument + ` "$leader" || kill -KILL "-$leader"; }`
+	`{ kill -STOP "$leader"; /proc/self/fd/3 "$KILL_ARGUMENT" "$leader" || kill -KILL "-$leader"; }`
+
+// gateScript waits for a line, and then runs its arguments without input. If this process is killed first, the script
+// exits. So no command starts before its guard has the process id.
+const gateScript = `read -r guarded && exec "$@" </dev/null`
+
+// runGuarded runs a command from newShellCommand under a guard. The guard keeps the readers of the command's output
+// open. Otherwise SIGPIPE could abort one step of the job, and the shell would start the next step.
+func (a Action) runGuarded(ctx context.Context, cmd *exec.Cmd, readers ...*os.File) error {
+	guard, err := a.startGuard(ctx, readers)
+	if err != nil {
+		return err
+	}
+	defer guard.stopGuard()
+	gate, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	guard.watchJob(cmd.Process.Pid)
+	fmt.Fprintln(gate)
+	return cmd.Wait()
+}
 
 // startGuard starts a guard. For an action with a user, it first waits for the lock. The caller must call stopGuard.
-func (a Action) startGuard(ctx context.Context) (*runGuard, error) {
+func (a Action) startGuard(ctx context.Context, readers []*os.File) (*runGuard, error) {
 	program, err := os.OpenFile("/proc/self/exe", unix.O_PATH, 0) // an upgrade may replace the path of the program
 	if err != nil {
 		return nil, err
 	}
 	defer program.Close()
 	cmd := newHelperCommand(guardScript, program)
+	cmd.Env = append(cmd.Env, "KILL_ARGUMENT="+killArgument) // `pkill -f secgossip` must not match the guard
+	cmd.ExtraFiles = append(cmd.ExtraFiles, readers...)
 	if a.HasUser() {
 		lock, err := a.awaitLock(ctx)
 		if err != nil {

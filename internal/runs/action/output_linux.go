@@ -1,6 +1,7 @@
 package action
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -18,6 +19,7 @@ const outputWaitTimeout = time.Second
 // outputPipe copies an output stream of a command to a writer.
 type outputPipe struct {
 	reader, writer *os.File
+	guardReader    *os.File // a separate open file, because a file that a child inherits loses its deadlines
 	target         io.Writer
 	copyErrCh      chan error
 }
@@ -28,10 +30,18 @@ func openOutputPipe(target io.Writer, owner *syscall.Credential) (*outputPipe, e
 	if err != nil {
 		return nil, err
 	}
+	guardReader, err := os.Open(descriptorPath("self", int(writer.Fd())))
+	if err != nil {
+		reader.Close()
+		writer.Close()
+		return nil, err
+	}
 	if owner != nil {
 		_ = writer.Chown(int(owner.Uid), int(owner.Gid)) // only a command that opens /dev/stderr needs this
 	}
-	p := &outputPipe{reader: reader, writer: writer, target: target, copyErrCh: make(chan error)}
+	p := &outputPipe{
+		reader: reader, writer: writer, guardReader: guardReader, target: target, copyErrCh: make(chan error),
+	}
 	go func() {
 		_, err := io.Copy(target, reader)
 		p.copyErrCh <- err
@@ -43,6 +53,7 @@ func openOutputPipe(target io.Writer, owner *syscall.Credential) (*outputPipe, e
 // its later output is discarded.
 func (p *outputPipe) finish() {
 	defer p.reader.Close()
+	p.guardReader.Close()
 	p.writer.Close()
 	_ = p.reader.SetReadDeadline(time.Now().Add(outputWaitTimeout))
 	if errors.Is(<-p.copyErrCh, os.ErrDeadlineExceeded) && discardOutput(p.reader) != nil {
@@ -51,8 +62,8 @@ func (p *outputPipe) finish() {
 	}
 }
 
-// runAndCollect runs cmd, and passes its process id to onStart. If stdout equals stderr, the streams share one pipe.
-func runAndCollect(cmd *exec.Cmd, onStart func(pid int), stdout, stderr io.Writer) error {
+// runAndCollect calls runGuarded, and copies the output. If stdout equals stderr, the streams share one pipe.
+func (a Action) runAndCollect(ctx context.Context, cmd *exec.Cmd, stdout, stderr io.Writer) error {
 	outPipe, err := openOutputPipe(stdout, cmd.SysProcAttr.Credential)
 	if err != nil {
 		return err
@@ -68,11 +79,7 @@ func runAndCollect(cmd *exec.Cmd, onStart func(pid int), stdout, stderr io.Write
 	}
 	cmd.Stdout = outPipe.writer
 	cmd.Stderr = errPipe.writer
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	onStart(cmd.Process.Pid)
-	return cmd.Wait()
+	return a.runGuarded(ctx, cmd, outPipe.guardReader, errPipe.guardReader)
 }
 
 // discardOutput starts a process that reads pipe until its last writer exits. Without a reader, SIGPIPE would kill a
