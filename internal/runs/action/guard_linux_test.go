@@ -89,3 +89,14 @@ func TestJobKeepsItsOutputUntilTheGuardKillsIt(t *testing.T) {
 	_ = syscall.Kill(guard, syscall.SIGCONT)
 	waitUntil(t, func() bool { return len(listProcessesWith(folder)) == 0 })
 }
+
+// Threat L14. The gate gets no line if the agent is killed before the guard has the process id.
+func TestCommandStartsOnlyAfterItsGateOpens(t *testing.T) {
+	for input, want := range map[string]string{"": "", "\n": "started\n"} {
+		cmd := newShellCommand(t.Context(), "/bin/sh", "-c", "echo started")
+		cmd.Stdin = strings.NewReader(input)
+		if got, err := cmd.CombinedOutput(); string(got) != want {
+			t.Errorf("input %q: got %q and %v, want %q", input, got, err, want)
+		}
+	}
+}
