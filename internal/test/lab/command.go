@@ -18,6 +18,8 @@ type Command struct {
 	Stdin string
 	// Prefix is an optional wrapper command, such as [Namespace.Prefix].
 	Prefix []string
+	// Stdout receives the standard output instead of the caller of Run, unless it is nil.
+	Stdout io.Writer
 	// Stderr receives a copy of the standard error, unless it is nil.
 	Stderr io.Writer
 }
@@ -41,6 +43,9 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(what.Stdin), &stdout, &stderr
+	if what.Stdout != nil {
+		cmd.Stdout = what.Stdout
+	}
 	if what.Stderr != nil {
 		cmd.Stderr = io.MultiWriter(&stderr, what.Stderr)
 	}

@@ -17,7 +17,7 @@ import (
 
 // Lab holds the path of a secgossip program and a temporary folder with this layout:
 //
-//	web-1 web-2 memo ...  homes, 0700
+//	web-1 web-2 alice ... homes, 0700
 //	handlers/             handler programs
 //	output/               handler output, one file per node
 //	scratch/              TMPDIR of the agents, in which handlers run
