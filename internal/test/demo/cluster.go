@@ -3,32 +3,53 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
+	"io"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// cluster is the demo cluster. It has three nodes and two clients: memo, and the keeper's operator.
+// cluster is the demo cluster. It has three hosts and two clients: alice and the operator.
 type cluster struct {
-	*folder
+	*lab.Lab
 	nodes          []*lab.Node
-	firedPayloads  []string // payloads of the fired events, in order
-	sandbox        string   // value of --handler-sandbox
+	aliceGrants    []string
+	handlerSpecs   []string // values of --event-handler
 	canRunHandlers bool
+	greetings      map[string][]string // payloads that each host must have handled, in order
 }
 
-// Names of the homes that contain a client. The keeper's home contains the operator.
 const (
+	// keeper is the host that issues certificates. Its home also contains the operator, a client with all grants.
 	keeper = "web-1"
-	memo   = "memo"
+	// alice is a client with few grants (permissions in its token).
+	alice = "alice"
 )
 
-func newCluster(f *folder) *cluster {
-	return &cluster{folder: f, sandbox: "strict", nodes: []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}}}
+func newCluster(l *lab.Lab) *cluster {
+	return &cluster{
+		Lab:         l,
+		nodes:       []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}},
+		aliceGrants: []string{"event:greet", "members:read", "monitor"},
+		greetings:   make(map[string][]string),
+	}
 }
 
-// makeHomes creates the homes of the nodes and of the client named "memo", and the files that handlers write.
-func (c *cluster) makeHomes(ctx context.Context) error {
+// setUp creates all files, starts the agents, and waits until each agent lists all hosts as alive.
+func (c *cluster) setUp(ctx context.Context, n *narrator) error {
+	if err := c.createHomes(ctx); err != nil {
+		return err
+	}
+	if err := c.installHandlers(); err != nil {
+		return err
+	}
+	if err := c.startWithFallback(ctx, n, strict); err != nil {
+		return err
+	}
+	return c.AwaitAlive(ctx, alice, c.nodes)
+}
+
+// createHomes creates the homes of the hosts and of alice.
+func (c *cluster) createHomes(ctx context.Context) error {
 	if err := c.Init(ctx, "demo", keeper); err != nil {
 		return err
 	}
@@ -37,24 +58,15 @@ func (c *cluster) makeHomes(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, node := range c.nodes {
-		if err := c.Handlers.Create(c.Output(node.Name)); err != nil {
-			return err
-		}
-	}
-	return c.IssueClient(ctx, keeper, memo, "event:memresponse", "members:read")
+	return c.IssueClient(ctx, keeper, alice, c.aliceGrants...)
 }
 
 // start starts the agents. The second and third agent join the first.
-func (c *cluster) start(ctx context.Context) error {
+func (c *cluster) start(ctx context.Context, mode sandboxMode) error {
 	for i, node := range c.nodes {
-		node.Flags = []string{
-			"--event-handler", c.Program("handler.sh"),
-			"--event-handler", "user=" + c.Program("tell.sh"),
-			"--event-handler", "set:deploy,user:deploy=" + c.Program("deploy.sh"),
-			"--handler-sandbox", c.sandbox,
-			"--handler-writable", c.writableDir,
-			"--handler-writable", c.Output(node.Name),
+		node.Flags = []string{"--handler-sandbox", string(mode), "--handler-writable", c.Output(node.Name)}
+		for _, spec := range c.handlerSpecs {
+			node.Flags = append(node.Flags, "--event-handler", spec)
 		}
 		if i > 0 {
 			node.Flags = append(node.Flags, "--join", c.nodes[0].Gossip)
@@ -66,16 +78,19 @@ func (c *cluster) start(ctx context.Context) error {
 	return nil
 }
 
-// awaitEpoch waits until want is the keeper's only epoch (generation of the gossip key).
-func (c *cluster) awaitEpoch(ctx context.Context, want epoch) error {
-	return lab.Await(ctx, func(ctx context.Context) error {
-		var got epochs
-		if err := c.AskJSON(ctx, &got, keeper, c.nodes[0], "keys", "list"); err != nil {
-			return err
+// lastLines is the number of log lines per agent that are shown when the demo fails.
+const lastLines = 15
+
+// showLogs prints the end of each agent's log.
+func (c *cluster) showLogs(out io.Writer) {
+	for _, node := range c.nodes {
+		lines, err := lab.ReadLines(c.Log(node.Name))
+		if err != nil {
+			continue // the agent was never started
 		}
-		if !slices.Equal(got.Epochs, []epoch{want}) {
-			return fmt.Errorf("keys list: got %+v, want %+v alone", got.Epochs, want)
+		fmt.Fprintf(out, "the log of %s ends:\n", node.Name)
+		for _, line := range lines[max(0, len(lines)-lastLines):] {
+			fmt.Fprintf(out, "  %s\n", line)
 		}
-		return nil
-	})
+	}
 }

@@ -4,66 +4,47 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-func TestHandlerIsTheOneThatTheRunnerIsTestedWith(t *testing.T) {
-	want, err := os.ReadFile("../../../handler/testdata/handler.sh")
+var program lab.Binary
+
+func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if handlerScript != string(want) {
-		t.Errorf("got %q, want %q", handlerScript, want)
-	}
 }
 
-func TestExistingFileStopsTheDemoAndIsUnchanged(t *testing.T) {
-	granted := filepath.Join(t.TempDir(), "mem.txt")
-	if err := os.WriteFile(granted, []byte("mine"), 0o640); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := newFolder("secgossip", granted); err == nil || !strings.Contains(err.Error(), "move it away first") {
-		t.Errorf("got %v, want an error with the next step", err)
-	}
-	info, err := os.Stat(granted)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if content, err := os.ReadFile(granted); err != nil || string(content) != "mine" || info.Mode() != 0o640 {
-		t.Errorf("afterwards: got %q, %v, %v, want it as it was", content, info.Mode(), err)
-	}
+// newIdleCluster returns a cluster that has a folder, but no homes or agents.
+func newIdleCluster(t *testing.T) *cluster {
+	t.Helper()
+	l, err := lab.New("secgossip", "demo")
+	must(t, err)
+	t.Cleanup(func() { must(t, l.Remove()) })
+	return newCluster(l)
 }
 
-func TestExistingSymlinkIsNotFollowed(t *testing.T) {
-	dir := t.TempDir()
-	granted, elsewhere := filepath.Join(dir, "mem.txt"), filepath.Join(dir, "elsewhere")
-	if err := os.Symlink(elsewhere, granted); err != nil {
-		t.Fatal(err)
+func TestFailedDemoExitsWith1AndRemovesItsFolder(t *testing.T) {
+	// The stand-in records its --home flag, and fails.
+	standIn := filepath.Join(t.TempDir(), "secgossip")
+	must(t, os.WriteFile(standIn, []byte("#!/bin/sh\necho \"$2\" >\"$0.home\"\nexit 3\n"), 0o700))
+	if code := run([]string{"-bin", standIn}, io.Discard, io.Discard); code != 1 {
+		t.Errorf("got exit code %d, want 1", code)
 	}
-	if _, err := newFolder("secgossip", granted); err == nil {
-		t.Error("got no error")
-	}
-	if _, err := os.Lstat(elsewhere); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("what it leads to: got %v, want that it does not exist", err)
-	}
-}
-
-func TestNothingRemainsOfAFolder(t *testing.T) {
-	granted := filepath.Join(t.TempDir(), "mem.txt")
-	f, err := newFolder("secgossip", granted)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := f.removeFolders(); err != nil {
-		t.Error(err)
-	}
-	for _, path := range []string{f.Path, granted} {
-		if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: got %v, want that it does not exist", path, err)
-		}
+	home, err := os.ReadFile(standIn + ".home")
+	must(t, err)
+	folder := filepath.Dir(string(home))
+	if _, err := os.Lstat(folder); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s: got %v, want %v", folder, err, os.ErrNotExist)
 	}
 }
 
@@ -93,31 +74,42 @@ type closedWriter struct{}
 
 func (closedWriter) Write([]byte) (int, error) { return 0, os.ErrClosed }
 
-func TestUnexpectedHandlerOutputIsDetected(t *testing.T) {
-	f, err := newFolder("secgossip", filepath.Join(t.TempDir(), "mem.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.removeFolders()
-	c := newCluster(f)
-	c.firedPayloads = []string{"xcxx"}
-	node := c.nodes[0]
-	line := c.expectedLine(node, "xcxx") + "\n"
-	for name, content := range map[string]string{
-		"nothing": "", "half": line[:len(line)-3], "twice": line + line,
-		"another event": line + c.expectedLine(node, "v1") + "\n", "another node": c.expectedLine(c.nodes[1], "xcxx") + "\n",
+func TestUnexpectedRunIsDetected(t *testing.T) {
+	c := newIdleCluster(t)
+	c.Handlers.UID = 7
+	c.greetings[keeper] = []string{"world"}
+	const record = "web-1: uid 7: greet world\n"
+	for _, content := range []string{
+		record,
+		"",
+		record + record,
+		record + "web-1: uid 7: reboot\n",
+		"web-1: uid 7: greet wor",
+		"web-2: uid 7: greet world\n",
+		"web-1: uid 0: greet world\n",
 	} {
-		if err := os.WriteFile(f.Output(node.Name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if c.checkOutput(node) == nil {
-			t.Errorf("%s: got no complaint", name)
+		must(t, os.WriteFile(c.Output(keeper), []byte(content), 0o600))
+		if err := c.checkRecords(c.nodes[0]); (err == nil) != (content == record) {
+			t.Errorf("%q: got %v, want success only for %q", content, err, record)
 		}
 	}
-	if err := os.WriteFile(f.Output(node.Name), []byte(line), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.checkOutput(node); err != nil {
-		t.Errorf("as it should be: %v", err)
+}
+
+func TestAccessOfAHandlerIsDetected(t *testing.T) {
+	const (
+		readError  = "web-1 | cat: " + keyFile + ": Permission denied\n"
+		writeError = "web-1 | tee: " + ownedFile + ": Permission denied\n"
+	)
+	c := newIdleCluster(t)
+	for _, test := range []struct{ stderr, content, want string }{
+		{writeError, "", "expected an error for " + keyFile},
+		{readError, "", "expected an error for " + ownedFile},
+		{readError + writeError, "changed", "the handler wrote"},
+	} {
+		must(t, os.WriteFile(c.PathOf(ownedFile), []byte(test.content), 0o600))
+		err := c.checkAccessDenied(result{stderr: test.stderr})
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%q: got %v, want %q", test.stderr, err, test.want)
+		}
 	}
 }

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
@@ -21,52 +19,32 @@ if [ "$release" = ` + brokenRelease + ` ]; then echo "cannot open the database";
 `
 )
 
-// deploy rolls out a release, shows that a broken release reaches only one host, and rolls back.
-func deploy(ctx context.Context, n *narrator, c *cluster) error {
-	n.beginStep("The operator deploys host by host: secgossip set --rolling 1 deploy %s", goodRelease)
-	if err := c.setRelease(ctx, n, 0, "--rolling=1", goodRelease); err != nil {
+// showBrokenRelease deploys a good release silently, and then shows that a broken release reaches only one host.
+func showBrokenRelease(ctx context.Context, n *narrator, c *cluster) error {
+	if _, err := c.Ask(ctx, keeper, c.nodes[0], "set", "--rolling", "1", "deploy", goodRelease); err != nil {
 		return err
 	}
-	if err := c.checkReleases(ctx, goodRelease, goodRelease, goodRelease); err != nil {
+	if err := c.awaitReleases(ctx, goodRelease, goodRelease, goodRelease); err != nil {
 		return err
 	}
-	n.beginStep("A broken release stops at the first host: secgossip set --rolling 1 deploy %s", brokenRelease)
-	if err := c.setRelease(ctx, n, 1, "--rolling=1", brokenRelease); err != nil {
+	n.beginStep("A broken release stops at the first host, and the others stay on " + goodRelease + ".")
+	if _, err := c.showCommand(ctx, n, keeper, "set --rolling 1 deploy "+brokenRelease, exitFailure); err != nil {
 		return err
 	}
-	if err := c.checkReleases(ctx, "failed "+brokenRelease, goodRelease, goodRelease); err != nil {
-		return err
-	}
-	n.beginStep("The operator rolls back: secgossip set --wait deploy %s", goodRelease)
-	if err := c.setRelease(ctx, n, 0, "--wait", goodRelease); err != nil {
-		return err
-	}
-	return c.checkReleases(ctx, goodRelease, goodRelease, goodRelease)
+	return c.awaitReleases(ctx, "failed "+brokenRelease, goodRelease, goodRelease)
 }
 
-// setRelease runs `secgossip set`, checks its exit code and prints its output. It omits the hints.
-func (c *cluster) setRelease(ctx context.Context, n *narrator, wantCode int, flag, release string) error {
-	out, err := c.Ask(ctx, keeper, c.nodes[0], "set", flag, "deploy", release)
-	code := 0
-	if failure, ok := errors.AsType[*lab.CommandError](err); ok {
-		// In a terminal, the progress comes before the table, and the error comes after it.
-		stderr, _, _ := strings.Cut(failure.Stderr, "secgossip: hint:")
-		lastLine := strings.LastIndexByte(strings.TrimSpace(stderr), '\n') + 1
-		code, out = failure.Code, stderr[:lastLine]+out+stderr[lastLine:]
-	} else if err != nil {
+// showRollback shows that all hosts run the good release again.
+func showRollback(ctx context.Context, n *narrator, c *cluster) error {
+	n.beginStep("The operator rolls back, so that web-1 runs " + goodRelease + " again.")
+	if _, err := c.showCommand(ctx, n, keeper, "set --wait deploy "+goodRelease, exitSuccess); err != nil {
 		return err
 	}
-	if code != wantCode {
-		return fmt.Errorf("set %s deploy %s: got exit code %d, want %d:\n%s", flag, release, code, wantCode, out)
-	}
-	for line := range strings.Lines(out) {
-		n.printResult("%s", strings.TrimSuffix(line, "\n"))
-	}
-	return nil
+	return c.awaitReleases(ctx, goodRelease, goodRelease, goodRelease)
 }
 
-// checkReleases waits until the value is goodRelease, and the latest run on each host is as wanted.
-func (c *cluster) checkReleases(ctx context.Context, want ...string) error {
+// awaitReleases waits until the value is goodRelease, and the latest run on each host is as wanted.
+func (c *cluster) awaitReleases(ctx context.Context, want ...string) error {
 	return lab.Await(ctx, func(ctx context.Context) error {
 		var value struct {
 			Value string
@@ -86,7 +64,7 @@ func (c *cluster) checkReleases(ctx context.Context, want ...string) error {
 			got = append(got, host.Value)
 		}
 		if value.Value != goodRelease || !slices.Equal(got, want) {
-			return fmt.Errorf("get deploy: got %s and %q, want %s and %q", value.Value, got, goodRelease, want)
+			return fmt.Errorf("get deploy: got %s and %q, expected %s and %q", value.Value, got, goodRelease, want)
 		}
 		return nil
 	})

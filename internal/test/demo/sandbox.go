@@ -1,45 +1,71 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"os"
-
-	"github.com/secgossip/secgossip/internal/test/lab"
+	"slices"
+	"strings"
 )
 
-// startWithBestSandbox starts the agents. If this host lacks a layer of the sandbox, it names that layer and restarts
-// the agents with a reduced sandbox. That is safe here, because the only handlers are the demo's own scripts.
-func (c *cluster) startWithBestSandbox(ctx context.Context, n *narrator) error {
-	if err := c.start(ctx); err != nil {
+const (
+	// keyFile decrypts the keeper's other keys. Like ownedFile, it is relative to the demo's folder.
+	keyFile = keeper + "/node/unlock.key"
+	// ownedFile belongs to the handlers' user, so only the sandbox can prevent a write.
+	ownedFile = "notes.txt"
+
+	snoopProgram = "snoop.sh"
+
+	// snoopScript prints the name of a file only if the access fails. It never prints the key. %s is the demo's folder.
+	snoopScript = `#!/bin/sh
+cd "%s" || exit
+cat ` + keyFile + ` >/dev/null
+echo changed | tee -a ` + ownedFile + ` >/dev/null
+`
+)
+
+// showSandbox shows that a handler can neither read its host's key file nor write to a file that its user owns.
+func showSandbox(ctx context.Context, n *narrator, c *cluster) error {
+	status, err := c.readHandlerStatus(ctx, c.nodes[0], snoopProgram)
+	if err != nil {
 		return err
 	}
-	var list struct{ Handlers []struct{ Degraded string } }
-	if err := c.AskJSON(ctx, &list, keeper, c.nodes[0], "handlers"); err != nil {
-		return err
-	}
-	obstacle := ""
-	for _, h := range list.Handlers {
-		obstacle = cmp.Or(obstacle, h.Degraded)
-	}
-	switch {
-	case obstacle == "":
-		c.canRunHandlers = true
+	if slices.Contains(status.Missing, "files") {
+		n.beginStep("Skipped: this machine cannot keep a handler away from files, because the",
+			`sandbox layer "files" is missing here.`)
 		return nil
-	case os.Getenv("TEST_MACHINE") == "complete": // see package missing
-		return errors.New(obstacle)
 	}
-	n.printLine("This host cannot run handlers in the %s sandbox. The agent reports:", c.sandbox)
-	n.printResult("%s", obstacle)
-	if c.sandbox == "reduced" {
-		n.printLine("The demo omits the steps that need a handler.")
-		return nil
-	}
-	n.printLine("The demo runs only its own scripts, so it restarts the agents with --handler-sandbox reduced.")
-	c.sandbox = "reduced"
-	if err := lab.StopAll(c.nodes); err != nil {
+	// Both files must exist, because the script would also fail for a missing file.
+	if _, err := os.Stat(c.PathOf(keyFile)); err != nil {
 		return err
 	}
-	return c.startWithBestSandbox(ctx, n)
+	if err := c.Handlers.Create(c.PathOf(ownedFile)); err != nil {
+		return err
+	}
+
+	n.beginStep("Handlers run in a sandbox, so this one can neither read its host's key file",
+		"nor write to "+ownedFile+", although the handler's user owns "+ownedFile+".")
+	attempt, err := c.showCommand(ctx, n, keeper, "event --output --node "+keeper+" snoop", exitFailure)
+	if err != nil {
+		return err
+	}
+	return c.checkAccessDenied(attempt)
+}
+
+// checkAccessDenied returns an error unless snoopScript has failed on both files, and ownedFile is still empty.
+func (c *cluster) checkAccessDenied(attempt result) error {
+	output := strings.Join(attempt.handlerLines(), "\n")
+	for _, file := range []string{keyFile, ownedFile} {
+		if !strings.Contains(output, file) {
+			return fmt.Errorf("the handler printed %q, expected an error for %s", output, file)
+		}
+	}
+	content, err := os.ReadFile(c.PathOf(ownedFile))
+	if err != nil {
+		return err
+	}
+	if len(content) > 0 {
+		return fmt.Errorf("the handler wrote %q to %s", content, ownedFile)
+	}
+	return nil
 }
