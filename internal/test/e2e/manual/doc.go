@@ -9,4 +9,6 @@
 //
 // Each block that changes something is pasted twice. If it begins with a call of secgossip and has more lines, it also
 // runs once with that call failing. These mistakes must lose nothing and stop no agent.
+//
+// A recipe that needs no systemd also runs in plain bash, with the real programs and only on the files of its test.
 package manual

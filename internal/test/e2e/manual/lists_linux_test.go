@@ -1,12 +1,14 @@
 package manual
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/secgossip/secgossip/internal/test/machine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // newListHost boots the only host of a cluster. The host has the tag that the recipes use.
@@ -58,4 +60,22 @@ func TestHostsRecipeKeepsTheLinesOfOtherSoftware(t *testing.T) {
 	if got := m.MustRun("cat", "/etc/hosts"); got != want {
 		t.Errorf("/etc/hosts is %q, want %q", got, want)
 	}
+}
+
+func TestNginxAcceptsTheListWithoutHosts(t *testing.T) {
+	if _, err := exec.LookPath("nginx"); err != nil {
+		missing.SkipPrivilegedf(t, "%v", err)
+	}
+	m := newListHost(t)
+	proxy := blockAfter(t, "/etc/nginx/conf.d/web.conf")
+	m.Write("etc/nginx/nginx.conf", "pid /run/nginx.pid;\nevents {}\nhttp {\n"+proxy+"\n}\n", 0o644)
+	m.MustRun("sh", "-c", readAction(t, "nginx"))
+	m.MustRun("sh", "-c", "mkdir -p /var/log/nginx /var/lib/nginx && systemctl start nginx")
+
+	m.MustRun("secgossip", "tags", "--set", "role=drained")
+	m.MustRun("sh", "-c", readAction(t, "nginx"))
+	if list := m.MustRun("cat", "/etc/nginx/web.hosts"); strings.Contains(list, addresses["web-1"]) {
+		t.Errorf("got the list %q, want it without the drained host", list)
+	}
+	m.MustRun("systemctl", "restart", "nginx")
 }
