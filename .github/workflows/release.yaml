@@ -1,10 +1,12 @@
-# Builds the packages for a tag, and attaches them to a draft release. See docs/internals/releases.md.
+# Builds the packages for a tag, attests them, and attaches them to a draft release. See docs/internals/releases.md.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: write
+  contents: write # to create the draft release
+  id-token: write # to get the certificate that signs the attestation
+  attestations: write # to store the attestation
 jobs:
   package:
     runs-on: ubuntu-latest
@@ -22,6 +24,10 @@ jobs:
         run: test "v$(make -s version)" = "$GITHUB_REF_NAME"
       - name: Build the packages
         run: GOTOOLCHAIN=$(make -s release-go) make package
+      - name: Attest the packages
+        uses: actions/attest@v4
+        with:
+          subject-path: bin/packages/*
       - name: Attach the packages
         env:
           GH_TOKEN: ${{ github.token }}
