@@ -27,7 +27,8 @@ func showBrokenRelease(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.awaitReleases(ctx, goodRelease, goodRelease, goodRelease); err != nil {
 		return err
 	}
-	n.beginStep("A broken release stops at the first host, and the others stay on " + goodRelease + ".")
+	n.beginStep("The operator upgrades the hosts one by one from release "+goodRelease+", but the",
+		"broken "+brokenRelease+" stops at the first host.")
 	if _, err := c.showCommand(ctx, n, keeper, "set --rolling 1 deploy "+brokenRelease, exitFailure); err != nil {
 		return err
 	}
@@ -36,7 +37,7 @@ func showBrokenRelease(ctx context.Context, n *narrator, c *cluster) error {
 
 // showRollback shows that all hosts run the good release again.
 func showRollback(ctx context.Context, n *narrator, c *cluster) error {
-	n.beginStep("The operator rolls back, so that web-1 runs " + goodRelease + " again.")
+	n.beginStep("The cluster's release is still " + goodRelease + ", so setting it again rolls web-1 back.")
 	if _, err := c.showCommand(ctx, n, keeper, "set --wait deploy "+goodRelease, exitSuccess); err != nil {
 		return err
 	}

@@ -24,8 +24,8 @@ echo "$SERF_SELF_NAME: uid $(id -u): $SERF_USER_EVENT $(cat)" >>"%s/$SERF_SELF_N
 
 // showEvent shows that a client receives the output of each host's handler.
 func showEvent(ctx context.Context, n *narrator, c *cluster) error {
-	n.beginStep("The client alice fires an event, and sees the output of the handler (your",
-		"own script) that each host runs for it.")
+	n.beginStep(`The client alice fires the event "greet", and sees the output of the handler`,
+		"(your own script) that each host runs for it.")
 	return c.showGreeting(ctx, n, "world", c.nodes)
 }
 

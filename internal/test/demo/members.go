@@ -19,7 +19,8 @@ func showMembers(ctx context.Context, n *narrator, c *cluster) error {
 func showEviction(ctx context.Context, n *narrator, c *cluster) error {
 	remaining := c.nodes[:2]
 	stolen := c.nodes[2]
-	n.beginStep("If web-3 is stolen, one command locks it out, and it gets no more events.")
+	n.beginStep("If web-3 is stolen, one command locks it out, so that it gets neither the",
+		"new gossip key nor any more events.")
 	if _, err := c.showCommand(ctx, n, keeper, "evict "+stolen.Name, exitSuccess); err != nil {
 		return err
 	}

@@ -43,8 +43,8 @@ func showSandbox(ctx context.Context, n *narrator, c *cluster) error {
 		return err
 	}
 
-	n.beginStep("Handlers run in a sandbox, so this one can neither read its host's key file",
-		"nor write to "+ownedFile+", although the handler's user owns "+ownedFile+".")
+	n.beginStep("The operator, a client with all grants, starts a handler whose sandbox lets",
+		"it neither read its host's key file nor write to a file that its user owns.")
 	attempt, err := c.showCommand(ctx, n, keeper, "event --output --node "+keeper+" snoop", exitFailure)
 	if err != nil {
 		return err
