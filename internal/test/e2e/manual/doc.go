@@ -11,4 +11,5 @@
 // runs once with that call failing. These mistakes must lose nothing and stop no agent.
 //
 // A recipe that needs no systemd also runs in plain bash, with the real programs and only on the files of its test.
+// The tests whose names begin with TestDocker need a real Docker engine, so only `make docker` runs them.
 package manual
