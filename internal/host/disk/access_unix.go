@@ -52,6 +52,10 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 // WithFixForRoot adds a fix to err for the case that root finds a file of another user. If that user also
 // owns the folder, the fix suggests sudo -u first, because chown would lock out that user's agent or client.
 func WithFixForRoot(err error, path string, owner int) error {
+	if IsUnrelatedFolder(path) {
+		return problem.WithFix(err, "if that is the right folder, put {} before this command; "+
+			"otherwise specify a folder that belongs to root", problem.Here("sudo -u {1}", fmt.Sprint("#", owner)))
+	}
 	folder := filepath.Dir(path)
 	chown := problem.Here("chown 0 {1}", path)
 	if isFolderOfAgent(path) {
@@ -74,4 +78,23 @@ func WithFixForRoot(err error, path string, owner int) error {
 func isFolderOfAgent(path string) bool {
 	_, err := os.Stat(filepath.Join(path, "node", "keyring.age"))
 	return err == nil || filepath.Base(path) == "config.d"
+}
+
+// IsUnrelatedFolder reports whether path is a folder that is not known to be part of a home or its state. No hint may
+// change the owner of such a folder, because a person or an application could be locked out.
+func IsUnrelatedFolder(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return false
+	}
+	return !isFolderOfAgent(path) && !isHomeOrState(path) && !isHomeOrState(filepath.Dir(path))
+}
+
+// isHomeOrState reports whether path is a folder of the installed service, or has the keys of a host or a client.
+func isHomeOrState(path string) bool {
+	for _, name := range []string{"node/keyring.age", "node/signing.key.age", "client/token"} {
+		if _, err := os.Stat(filepath.Join(path, name)); err == nil {
+			return true
+		}
+	}
+	return path == "/etc/secgossip" || path == "/var/lib/secgossip"
 }

@@ -66,8 +66,11 @@ func checkTrusted(path string, info fs.FileInfo, self int) error {
 			path, owner)
 	}
 	if owner != 0 && owner != self {
-		return problem.WithCommand(fmt.Errorf("%q: %w: it belongs to user %d", path, keyring.ErrPermissions, owner),
-			"chown {1} {2}", self, path)
+		err := fmt.Errorf("%q: %w: it belongs to user %d", path, keyring.ErrPermissions, owner)
+		if disk.IsUnrelatedFolder(path) {
+			return problem.WithFix(err, "run this as that user, or specify a folder that belongs to you")
+		}
+		return problem.WithCommand(err, "chown {1} {2}", self, path)
 	}
 	sticky := info.IsDir() && info.Mode()&fs.ModeSticky != 0
 	if info.Mode().Perm()&0o022 != 0 && !sticky {

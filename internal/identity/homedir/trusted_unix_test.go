@@ -72,6 +72,13 @@ func TestTrustedFilesAreWritableOnlyByRootOrCurrentUser(t *testing.T) {
 	}
 }
 
+func TestUnrelatedFolderKeepsItsOwner(t *testing.T) {
+	err := checkTrusted(folder(t), fakeFileInfo{mode: fs.ModeDir | 0o755, owner: 1001}, 1000)
+	if !errors.Is(err, keyring.ErrPermissions) || strings.Contains(err.Error(), "chown") {
+		t.Errorf("got %v, want %v without chown", err, keyring.ErrPermissions)
+	}
+}
+
 func TestTrustedFileMustBeRegular(t *testing.T) {
 	dir := folder(t)
 	folder, pipe := filepath.Join(dir, "folder"), filepath.Join(dir, "pipe")
