@@ -21,16 +21,17 @@ func (h Home) CheckRootExpiry() error {
 		}
 	}
 	return problem.New(fmt.Errorf("the root key of %s has %w", h, pki.ErrExpired),
-		"{}. If this machine's date is wrong, set the clock instead", problem.RootExpired.Fix)
+		problem.CheckDateFirst+"{}", problem.RootExpired.Fix)
 }
 
 // HintAfterExpiry returns the hint for an expired certificate. That is renewal, unless the root key has expired too.
 func (h Home) HintAfterExpiry(renewal problem.Fix) problem.Fix {
 	switch {
 	case h.CheckRootExpiry() == nil:
-		return renewal
+		return problem.Do(problem.CheckDateFirst+"{}", renewal)
 	case h.HasRoot():
-		return problem.RootExpired.Fix
+		return problem.Do(problem.CheckDateFirst+"{}", problem.RootExpired.Fix)
 	}
-	return problem.Do("{}. If the root key was replaced in time, do this instead: {}", problem.RootExpired.Fix, renewal)
+	return problem.Do(problem.CheckDateFirst+"{}. If the root key was replaced in time, do this instead: {}",
+		problem.RootExpired.Fix, renewal)
 }

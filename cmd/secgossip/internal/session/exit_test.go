@@ -106,6 +106,9 @@ func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	if got := HintOf(err).String(); !strings.Contains(got, "which anyone can copy") {
 		t.Errorf("got the hint %q, want a note that the certificate is unproven", got)
 	}
+	if got := HintOf(err).String(); !strings.HasPrefix(got, "if the date on this machine is wrong") {
+		t.Errorf("got the hint %q, want it to begin with the date", got)
+	}
 	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(HintOf(err).String(), "a keeper can renew the host's certificate") {
 		t.Errorf("got %q, and then %q", err, HintOf(err).String())
 	}
