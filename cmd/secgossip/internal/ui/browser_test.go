@@ -166,11 +166,25 @@ func TestPageWorksInABrowser(t *testing.T) {
 	showHostsKeyAndEvents(c)
 	nameMissingGrants(c)
 	followFailureAndRollback(c)
+	offerNoReleaseOfAnEvictedClient(c)
 	showRefusedVersion(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
 	if fired := c.fired.Load(); fired == nil || *fired != "event x y" {
 		t.Errorf("got the action %v, want the event x with the payload y", fired)
+	}
+}
+
+func offerNoReleaseOfAnEvictedClient(c *console) {
+	stored := rolloutView("stored", 3, false)
+	stored.Values[0].IsRevoked = true
+	// The stored value has failed, and the view does not show whether the client of v1 was evicted.
+	earlier := rolloutView("earlier", 3, false)
+	earlier.Values[0].Text = "v2"
+	for _, view := range []View{stored, earlier} {
+		c.load(view, 1280)
+		c.awaitText(".releases", "Show output")
+		c.Await("!document.body.textContent.includes('secgossip set --wait')")
 	}
 }
 
