@@ -21,6 +21,9 @@ import (
 func FlagError(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	wrong := fmt.Errorf("%w: %w", session.ErrUsage, err)
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && invalid.GetFlag().Name == "rolling" {
+		return problem.New(wrong, "--rolling needs a number of hosts, as in --rolling 1")
+	}
 	if !errors.As(err, &unknown) {
 		return wrong
 	}

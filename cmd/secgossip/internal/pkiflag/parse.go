@@ -36,6 +36,10 @@ func ParseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 			return nil, problem.New(fmt.Errorf("%w: --grant %.64q: expected a single grant", session.ErrUsage, text),
 				"use the flag once for each grant, as in --grant event:deploy --grant monitor")
 		}
+		if _, err := rpcauth.ParseGrant(text); err != nil {
+			return nil, problem.New(fmt.Errorf("%w: --grant: %w", session.ErrUsage, err),
+				"to allow one event, write --grant event:NAME")
+		}
 	}
 	grants, err := rpcauth.ParseGrants(texts)
 	if err != nil {
