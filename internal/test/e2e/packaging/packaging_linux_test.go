@@ -149,7 +149,11 @@ func (f format) try(t *testing.T) {
 	if f.purge == "" {
 		return
 	}
-	if said := run(f.purge); !strings.Contains(said, "deleting what is in /etc/secgossip") || !strings.Contains(said, "kept /etc/secgossip/ca") {
+	said = run(f.purge)
+	if strings.Contains(said, "rm -r") {
+		t.Errorf("got %s, want no command that deletes the root key", said)
+	}
+	if !strings.Contains(said, "deleting what is in /etc/secgossip") || !strings.Contains(said, "kept /etc/secgossip/ca") {
 		t.Errorf("purging does not say what it deletes:\n%s", said)
 	}
 	if left := m.MustRun("sh", "-c", "ls -A /etc/secgossip; ls -d /var/lib/secgossip 2>&1 | grep -v 'No such'; true"); left != "ca" {
