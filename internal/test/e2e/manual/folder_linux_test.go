@@ -30,8 +30,8 @@ func newFolder(t *testing.T, programs ...string) folder {
 	return folder{t, t.TempDir()}
 }
 
-// run runs a script with the shell options of an action, and returns its output.
-func (f folder) run(script string) (string, error) {
+// runScript runs a script with the shell options of an action, and returns its output.
+func (f folder) runScript(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 2*time.Minute)
 	defer cancel()
 	bash := exec.CommandContext(ctx, "bash", "-ec", script)
@@ -47,7 +47,7 @@ func (f folder) run(script string) (string, error) {
 
 func (f folder) mustRun(script string) string {
 	f.t.Helper()
-	out, err := f.run(script)
+	out, err := f.runScript(script)
 	if err != nil {
 		f.t.Fatalf("%s: %v: %s", script, err, out)
 	}
@@ -65,7 +65,7 @@ func (f folder) expectOutput(script, want string) {
 // expectFailure checks that a script fails, and that its output contains reason.
 func (f folder) expectFailure(script, reason string) {
 	f.t.Helper()
-	if out, err := f.run(script); err == nil || !strings.Contains(out, reason) {
+	if out, err := f.runScript(script); err == nil || !strings.Contains(out, reason) {
 		f.t.Errorf("%s: got %v and %q, want a failure with %q", script, err, out, reason)
 	}
 }
