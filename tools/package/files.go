@@ -19,7 +19,8 @@ func readFile(path ...string) func() ([]byte, error) {
 
 // guides lists the patterns of the manual and its examples. They keep their paths, so that the links between them work.
 var guides = []string{
-	"README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs/*.md", "docs/*/*.md",
+	"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "LICENSE",
+	"docs/*.md", "docs/*.png", "docs/*/*.md",
 	"packaging/*.yaml", "packaging/*.service", "packaging/*.mjs", "api/secgossip/v1/agent.proto",
 	"examples/site/hosts", "examples/site/*/*/*",
 }
