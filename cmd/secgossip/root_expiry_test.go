@@ -22,8 +22,12 @@ func TestOnlyAnExpiredRootKeyNeedsANewCluster(t *testing.T) {
 			var output strings.Builder
 			run(append([]string{"--home", home}, strings.Fields(command)...), strings.NewReader(""), &output, &output)
 			got := strings.Join(strings.Fields(output.String()), " ")
-			if strings.Contains(got, "create a new cluster") != isExpired {
+			before, _, hasAdvice := strings.Cut(got, "create a new cluster")
+			if hasAdvice != isExpired {
 				t.Errorf("%s after %d years: got %q, want advice of a new cluster: %t", command, age, got, isExpired)
+			}
+			if hasAdvice && !strings.Contains(before, "the date is wrong") {
+				t.Errorf("%s after %d years: got %q, want the date first", command, age, got)
 			}
 		}
 		checkAdvice("status")
