@@ -116,13 +116,13 @@ func isPrivate(endpoint string) bool {
 }
 
 // observedAddressText returns a phrase with the address at which other members see this host. It returns ""
-// if that address is the same as endpoint.
+// if that address is the same as endpoint, or is private while endpoint is public.
 func observedAddressText(endpoint string, seen []string) string {
 	for _, from := range seen {
 		advertised, err := netip.ParseAddrPort(endpoint)
 		observed, err2 := netip.ParseAddrPort(from)
 		if err == nil && err2 == nil && advertised.Addr() != observed.Addr() &&
-			advertised.Addr().Is4() == observed.Addr().Is4() {
+			advertised.Addr().Is4() == observed.Addr().Is4() && (isPrivate(endpoint) || !isPrivate(from)) {
 			return fmt.Sprintf(": others see it at %s", observed.Addr())
 		}
 	}

@@ -68,3 +68,11 @@ func TestUnreachablePrivateAddressesGetANote(t *testing.T) {
 		}
 	}
 }
+
+func TestAPrivateAddressIsNotOfferedAsThePublicAddress(t *testing.T) {
+	closed := EndpointResult{Endpoint: "203.0.113.2:7946", Stream: "silent"}
+	found := CheckReachability([]ProbeReport{{SeenFrom: "10.0.0.2:7946", Endpoints: []EndpointResult{closed}}})
+	if len(found) != 1 || strings.Contains(found[0].NextStep, "10.0.0.2") {
+		t.Errorf("got %+v, want one finding without the private address", found)
+	}
+}
