@@ -196,6 +196,11 @@ func (c *Client) renewIdentity() {
 	if r.isUnsaved && !r.nextAttempt.IsZero() {
 		r.nextAttempt = r.pausedUntil
 	}
+	c.reconnect()
+}
+
+// reconnect makes later calls use new connections.
+func (c *Client) reconnect() {
 	for _, connection := range c.connections {
 		connection.Reconnect()
 	}
@@ -220,7 +225,9 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 		}
 		return own, c.saveRenewedIdentity(kept, own)
 	}
-	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
+	if now.Sub(c.renewals.openedAt) >= memoryRenewalDelay {
+		c.reconnect() // a handshake brings the new root certificate, which the answer may need
+	} else if notKept != nil && !asked {
 		return nil, notKept
 	}
 	request, err := homedir.SignClientRenewal(own, now)
@@ -241,7 +248,11 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 // saveRenewedIdentity writes the certificate and token to the client's files. It records a failure, so that the write
 // is retried. Otherwise a program that restarts after the old certificate has expired would be locked out.
 func (c *Client) saveRenewedIdentity(to *homedir.ClientFiles, renewed *home.Client) error {
-	err := to.Write(renewed)
+	// The home does not open if its bundle lacks the root certificate of the renewal.
+	err := homedir.StoreBundle(renewed)
+	if err == nil {
+		err = to.Write(renewed)
+	}
 	c.renewals.mu.Lock()
 	defer c.renewals.mu.Unlock()
 	c.renewals.isUnsaved = err != nil
