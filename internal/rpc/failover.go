@@ -19,7 +19,7 @@ const (
 	// probeWait limits how long a call waits for a silent agent while another agent has answered.
 	probeWait = 1500 * time.Millisecond
 
-	// probeInterval is the time after which a call probes all agents again in the background, to learn of evictions.
+	// probeInterval is the time after which a call probes all agents again, to learn of evictions and isolation.
 	probeInterval = time.Minute
 )
 
@@ -137,6 +137,10 @@ func (f *Failover) Close() {
 // chooseAgent returns the agent for a call. checkAgent returns the reason why an agent cannot serve that call, or nil.
 func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState) error) (*agentState, error) {
 	a, probes := f.startProbes(checkAgent)
+	if a != nil && probes[0].result() == errSilent {
+		awaitProbes(ctx, probes) // the agent may have become isolated since its last probe
+		a, probes = f.startProbes(checkAgent)
+	}
 	if a != nil {
 		return a, nil
 	}
@@ -195,7 +199,8 @@ func decisiveIndex(reasons []error) int { return max(slices.IndexFunc(reasons, I
 
 func isLastResort(reason error) bool { return reason == errStopping || reason == errIsolated }
 
-// startProbes returns the current agent if it can serve a call. Otherwise it returns a recent probe of each agent.
+// startProbes returns the current agent and its probe if it can serve a call. Otherwise it returns a recent probe of
+// each agent.
 func (f *Failover) startProbes(checkAgent func(*agentState) error) (current *agentState, probes []*probe) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -205,7 +210,7 @@ func (f *Failover) startProbes(checkAgent func(*agentState) error) (current *age
 				f.startProbeLocked(a)
 			}
 		}
-		return a, nil
+		return a, []*probe{a.probe}
 	}
 	for _, a := range f.agents {
 		if a.probe == nil || a.probe.result() != errSilent {
@@ -231,7 +236,7 @@ func (f *Failover) startProbeLocked(a *agentState) {
 }
 
 // probeAgent calls FetchTrust and returns an error if the agent is unreachable, stopping or isolated. It also
-// clears f.current if the current agent turns out to be evicted.
+// clears f.current if the current agent turns out to be evicted or isolated.
 func (f *Failover) probeAgent(a *agentState) error {
 	trust, err := CallWithTimeout(f.ctx, dialRetryTimeout, a.Client.FetchTrust, new(secgossipv1.FetchTrustRequest))
 	node, _ := a.Verify()
@@ -239,7 +244,7 @@ func (f *Failover) probeAgent(a *agentState) error {
 	defer f.mu.Unlock()
 	_, a.isKeeper = trust.GetKeepers()[node]
 	if f.current != nil {
-		if _, err := f.current.Verify(); err != nil {
+		if _, err := f.current.Verify(); err != nil || f.current == a && trust.GetIsolated() {
 			f.current = nil
 		}
 	}

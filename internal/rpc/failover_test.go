@@ -301,6 +301,16 @@ func TestOpenClientLeavesAnEvictedAgent(t *testing.T) {
 	})
 }
 
+func TestOpenClientLeavesAnIsolatedAgent(t *testing.T) {
+	withStubs(t, make([]stubAgent, 2), func(t *testing.T, c *stubCluster) {
+		_ = c.fireEvent(t.Context())
+		c.replace("a", stubAgent{isIsolated: true, delay: time.Second})
+		time.Sleep(probeInterval + time.Second)
+		_ = c.fireEvent(t.Context())
+		c.expectCalls(t, "a FireEvent", "b FireEvent")
+	})
+}
+
 // Threat K19: a stolen keeper confirms its own eviction, and drops it.
 func TestEvictionAvoidsTheAgentOfTheEvictedNode(t *testing.T) {
 	withStubs(t, make([]stubAgent, 2), func(t *testing.T, c *stubCluster) {
