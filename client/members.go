@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -11,6 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // WatchMembers pauses for firstReconnectPause after an error. The pause doubles up to maxReconnectPause.
@@ -18,6 +21,10 @@ const (
 	firstReconnectPause = 250 * time.Millisecond
 	maxReconnectPause   = 5 * time.Second
 )
+
+// suspectPollInterval is how often WatchMembers lists the members while a member is suspect. No event reports that a
+// suspicion has ended.
+const suspectPollInterval = time.Second
 
 // Member is a member of the cluster as the agent sees it. Most programs need only these fields:
 //
@@ -44,7 +51,8 @@ func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, e
 }
 
 // WatchMembers yields the result of Members at once, and again when a member joins, leaves, fails or changes its tags.
-// Two consecutive lists may be equal. It needs the grants members:read and monitor.
+// Two consecutive lists may be equal. It needs the grants members:read and monitor. A healthy member is "suspect" for
+// a moment after a lost probe. To keep it in the list, select the status "alive|suspect".
 //
 // If the agent stops or is unreachable, WatchMembers yields the error. If the loop continues, it reconnects and yields
 // the current list. The sequence ends with ctx. It also ends after ErrClosed, a missing grant or an invalid filter.
@@ -67,6 +75,10 @@ func (c *Client) WatchMembers(ctx context.Context, filter MemberFilter) iter.Seq
 
 // streamMembers passes the members to yield after each member event. It returns nil if yield returns false.
 func (c *Client) streamMembers(ctx context.Context, filter MemberFilter, yield func([]*Member) bool) error {
+	status, err := rpcauth.WholeMatch("status", filter.Status)
+	if err != nil {
+		return connect.NewError(connect.CodeInvalidArgument, err.Error())
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := c.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{
@@ -81,11 +93,26 @@ func (c *Client) streamMembers(ctx context.Context, filter MemberFilter, yield f
 		if _, err := stream.Receive(); err != nil {
 			return replaceErrorIfStopped(err, "the agent has stopped")
 		}
-		members, err := c.Members(ctx, filter)
-		if err != nil || !yield(members) {
-			return err
+		var shown []*Member
+		for isFirst, hasSuspect := true, true; hasSuspect; isFirst = false {
+			all, err := c.Members(ctx, MemberFilter{Name: filter.Name, Tags: filter.Tags})
+			if err != nil {
+				return err
+			}
+			hasSuspect = slices.ContainsFunc(all, func(m *Member) bool { return m.GetStatus() == "suspect" })
+			members := slices.DeleteFunc(all, func(m *Member) bool { return !status.MatchString(m.GetStatus()) })
+			isNew := isFirst || !slices.EqualFunc(members, shown, isSameMember)
+			if isNew && !yield(slices.Clone(members)) || hasSuspect && !retry.Sleep(ctx, suspectPollInterval) {
+				return nil
+			}
+			shown = members
 		}
 	}
+}
+
+func isSameMember(a, b *Member) bool {
+	return a.GetName() == b.GetName() && a.GetAddr() == b.GetAddr() && a.GetStatus() == b.GetStatus() &&
+		maps.Equal(a.GetTags(), b.GetTags())
 }
 
 // isPermanent reports whether a call would fail in the same way on a new connection.
