@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -145,12 +146,19 @@ func (w *eventWait) run(ctx context.Context) error {
 	return nil
 }
 
-func (w *eventWait) repeatIfAllowed(ctx context.Context, try func() (hasAbsent bool, err error)) error {
-	if w.canReconnect {
-		return w.repeat(ctx, w.deadline, try)
+// repeatIfAllowed calls try again while the agent is busy, and after a lost connection if canReconnect is set.
+func (w *eventWait) repeatIfAllowed(ctx context.Context, try func() (hasAbsent bool, err error)) (err error) {
+	for pause := busyPause; ; pause = min(2*pause, maxReconnectPause) {
+		if w.canReconnect {
+			err = w.repeat(ctx, w.deadline, try)
+		} else {
+			_, err = try()
+		}
+		isBusy := connect.CodeOf(err) == connect.CodeResourceExhausted
+		if !isBusy || time.Until(w.deadline) < pause || !retry.Sleep(ctx, pause) {
+			return err
+		}
 	}
-	_, err := try()
-	return err
 }
 
 // listHosts returns the sorted names of the hosts in a state.
