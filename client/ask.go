@@ -68,6 +68,7 @@ type QueryCallbacks struct {
 // Ask signs a query and passes it to the agent, which sends it to all matching hosts. Ask sets Cluster,
 // Origin and LTime of the request. If Timeout is zero, it uses the timeout that the agent proposes. Ask
 // returns when every live target has replied, or after the timeout. missing lists the hosts without a valid reply.
+// A host whose handler has failed is not missing; see QueryCallbacks.Unanswered.
 //
 // The error is ErrQuery for an invalid query, a *home.Problem for an invalid token, io.EOF if the agent stops
 // first, or an API error.

@@ -26,9 +26,12 @@ func ExampleClient_Wait() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	hasRun, isOK := false, true
 	for _, host := range hosts {
 		fmt.Println(host.Node, host.State)
+		hasRun, isOK = hasRun || host.State == client.StateDone, isOK && host.IsOK()
 	}
+	fmt.Println("deployed:", hasRun && isOK)
 }
 
 // Follow the live members, also across restarts of the agent. This example ends when db-1 is alive.

@@ -72,6 +72,9 @@ const (
 // A failed handler or an absent host is not an error, so check each [HostResult]. If ctx ends or a call fails, Wait
 // returns the results so far with the error. The error is io.EOF if the agent stops. A client with several agents
 // continues at any of them instead. The grant for the event is sufficient.
+//
+// Also check that some host has StateDone, as `secgossip event --wait=done` does. A misspelled name gives
+// StateNoHandler on all hosts, and so does an event that the hosts have forgotten. They store 4,096 results.
 func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 	return c.WaitWith(ctx, event, WaitOptions{})
 }

@@ -25,6 +25,9 @@ type Enrollment struct {
 // `secgossip invite`, and works once. If dir has a node, an invitation for a client adds that client. Enroll overwrites
 // nothing, and leaves no files after an error.
 //
+// Unlike the command, Enroll gives a client only one agent. To survive the loss of that keeper, run
+// `secgossip agents add` for the home, or pass several agents to client.Open.
+//
 // node is the name to request with an invitation for several hosts (`invite --hosts`). Otherwise it must be empty.
 func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, error) {
 	got, err := enrollHome(ctx, homedir.Home(dir), invitation, node)
