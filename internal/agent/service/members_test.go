@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -38,6 +39,28 @@ func TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo(t *testing.T) {
 	} {
 		if _, err := newMemberFilter(req); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "the limit is 1000") {
 			t.Errorf("%s: got %v, want an error with the field and the limit", want, err)
+		}
+	}
+}
+
+func TestClientsOnTheInternetGetAKeepersPublicAddress(t *testing.T) {
+	const all = "[2001:db8::3]:7946 203.0.113.3:7946 10.0.0.3:7946"
+	for name, test := range map[string]struct{ caller, inUse, advertised, want string }{
+		"internet":          {"198.51.100.9", "10.0.0.3", all, "203.0.113.3"},
+		"IPv6":              {"2001:db8:1::9", "10.0.0.3", all, "2001:db8::3"},
+		"same network":      {"10.0.0.9", "10.0.0.3", all, "10.0.0.3"},
+		"tunnel":            {"127.0.0.1", "10.0.0.3", all, "10.0.0.3"},
+		"local socket":      {"", "10.0.0.3", all, "10.0.0.3"},
+		"moved keeper":      {"198.51.100.9", "192.0.2.3", all, "192.0.2.3"},
+		"no public address": {"198.51.100.9", "10.0.0.3", "10.0.0.3:7946", "10.0.0.3"},
+	} {
+		var advertised []netip.AddrPort
+		for text := range strings.FieldsSeq(test.advertised) {
+			advertised = append(advertised, netip.MustParseAddrPort(text))
+		}
+		caller, _ := netip.ParseAddr(test.caller)
+		if got := addressForCaller(caller, netip.MustParseAddr(test.inUse), advertised); got.String() != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
 		}
 	}
 }
