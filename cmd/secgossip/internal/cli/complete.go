@@ -11,17 +11,23 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
 // offers no names and prints no error.
 const completionTimeout = time.Second
 
+// plainCompletion matches a name with an optional description. Threat C12: the agent supplies both. Bash inserts the
+// common prefix of several names without quotes, and cobra's script evaluates the line at the next Tab.
+var plainCompletion = pattern.New(`^[a-z0-9][a-z0-9.-]*(\t[a-z ,]*)?$`)
+
 // CompleteFrom returns a function that offers the results of list and no file names. A tab separates a result
-// from its description.
+// from its description. The function omits results that are not plain names.
 func CompleteFrom(list func(args []string) []string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return list(args), cobra.ShellCompDirectiveNoFileComp
+		isUnsafe := func(result string) bool { return !plainCompletion().MatchString(result) }
+		return slices.DeleteFunc(list(args), isUnsafe), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
