@@ -196,11 +196,6 @@ func (c *Client) renewIdentity() {
 	if r.isUnsaved && !r.nextAttempt.IsZero() {
 		r.nextAttempt = r.pausedUntil
 	}
-	c.reconnect()
-}
-
-// reconnect makes later calls use new connections.
-func (c *Client) reconnect() {
 	for _, connection := range c.connections {
 		connection.Reconnect()
 	}
@@ -225,9 +220,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 		}
 		return own, c.saveRenewedIdentity(kept, own)
 	}
-	if now.Sub(c.renewals.openedAt) >= memoryRenewalDelay {
-		c.reconnect() // a handshake brings the new root certificate, which the answer may need
-	} else if notKept != nil && !asked {
+	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
 		return nil, notKept
 	}
 	request, err := homedir.SignClientRenewal(own, now)
@@ -238,21 +231,36 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if err != nil {
 		return nil, err
 	}
-	renewed, err := homedir.VerifyClientRenewal(own, response.GetAnswer(), now)
+	renewed, err := c.verifyRenewal(ctx, own, response.GetAnswer(), now)
 	if err == nil && notKept == nil {
 		_ = c.saveRenewedIdentity(kept, renewed) // use the renewal even if it cannot be stored
 	}
 	return renewed, err
 }
 
+// verifyRenewal returns the identity in a keeper's answer. If the answer is invalid, verifyRenewal fetches the agent's
+// issuers and verifies again, because the root key may have been replaced since the TLS handshake.
+func (c *Client) verifyRenewal(ctx context.Context, own *home.Client, answer []byte, now time.Time) (
+	*home.Client, error,
+) {
+	renewed, verifyErr := homedir.VerifyClientRenewal(own, answer, now)
+	if verifyErr == nil {
+		return renewed, nil
+	}
+	trust, err := c.FetchTrust(ctx, new(secgossipv1.FetchTrustRequest))
+	if err != nil {
+		return nil, verifyErr
+	}
+	for _, issuer := range trust.GetIssuers() {
+		_, _ = own.Trust.AddIssuer(issuer, now) // if an issuer is invalid, its answer stays invalid
+	}
+	return homedir.VerifyClientRenewal(own, answer, now)
+}
+
 // saveRenewedIdentity writes the certificate and token to the client's files. It records a failure, so that the write
 // is retried. Otherwise a program that restarts after the old certificate has expired would be locked out.
 func (c *Client) saveRenewedIdentity(to *homedir.ClientFiles, renewed *home.Client) error {
-	// The home does not open if its bundle lacks the root certificate of the renewal.
-	err := homedir.StoreBundle(renewed)
-	if err == nil {
-		err = to.Write(renewed)
-	}
+	err := to.WriteWithBundle(renewed)
 	c.renewals.mu.Lock()
 	defer c.renewals.mu.Unlock()
 	c.renewals.isUnsaved = err != nil

@@ -3,11 +3,13 @@ package homedir
 import (
 	"bytes"
 	"crypto/ed25519"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -77,6 +79,24 @@ func (f *ClientFiles) Write(c *Client) error {
 			{Name: path.Base(fileClientCert), Content: pki.EncodeCertificates(c.Certificate.Certificate)},
 		}, nil
 	})
+}
+
+// WriteWithBundle is like Write, but first stores the root certificates that c has learned. If the home's bundle still
+// rejects the certificate of c, the client's files stay unchanged, so that the home opens.
+func (f *ClientFiles) WriteWithBundle(c *Client) error {
+	storeErr := StoreBundle(c) // harmless if the stored bundle is sufficient
+	trust, err := f.home.loadTrust()
+	if err != nil {
+		return err
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(c.Certificate.Certificate...))
+	if err != nil {
+		return err
+	}
+	if _, err := trust.VerifyChain(chain, time.Now(), pki.KindClient); err != nil {
+		return errors.Join(storeErr, err)
+	}
+	return f.Write(c)
 }
 
 // ClientRenewAt returns when to renew a client. chance is a random number from 0 to 1, which spreads the renewals.
