@@ -44,8 +44,8 @@ type Agent struct {
 }
 
 // Failover is an RPC client that sends each call to one of several agents. It uses the same agent until that
-// agent fails, so that events keep their order. Then it probes all agents, and chooses the most preferred
-// agent that answers.
+// agent fails or becomes isolated, so that events keep their order. Then it probes all agents, and chooses the most
+// preferred agent that answers.
 //
 // A probe calls FetchTrust, so that Client.CheckResponse also detects evictions. Failover repeats a call at
 // another agent only if the call changes nothing or was not executed. Set the exported fields before the
@@ -74,6 +74,7 @@ type agentState struct {
 	Agent
 	probe      *probe // latest probe; nil before the first call
 	isKeeper   bool   // false if that is not known
+	isIsolated bool   // the latest finished probe has found the agent isolated
 	isReported bool   // OnSkip has received this agent since its last use
 }
 
@@ -138,7 +139,8 @@ func (f *Failover) Close() {
 func (f *Failover) chooseAgent(ctx context.Context, checkAgent func(*agentState) error) (*agentState, error) {
 	a, probes := f.startProbes(checkAgent)
 	if a != nil && probes[0].result() == errSilent {
-		awaitProbes(ctx, probes) // the agent may have become isolated since its last probe
+		// The current agent may have become isolated since its last probe, and would then accept the call in vain.
+		awaitProbes(ctx, probes)
 		a, probes = f.startProbes(checkAgent)
 	}
 	if a != nil {
@@ -243,8 +245,12 @@ func (f *Failover) probeAgent(a *agentState) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, a.isKeeper = trust.GetKeepers()[node]
+	a.isIsolated = trust.GetIsolated()
+	if f.current == a && a.isIsolated {
+		f.current = nil
+	}
 	if f.current != nil {
-		if _, err := f.current.Verify(); err != nil || f.current == a && trust.GetIsolated() {
+		if _, err := f.current.Verify(); err != nil {
 			f.current = nil
 		}
 	}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -33,6 +34,7 @@ type stubAgent struct {
 	failures             map[string]error // by procedure; the key "" matches all procedures
 	isKeeper, isStopping bool
 	isIsolated           bool
+	isStreamIdle         bool   // StreamEvents sends nothing
 	evicts               string // node whose eviction the client learns from this agent
 }
 
@@ -119,6 +121,9 @@ func (s stubCall) Receive(response any) error {
 		c.calls = append(c.calls, s.node+" "+s.procedure)
 	}
 	c.mu.Unlock()
+	if stub.isStreamIdle && s.procedure == "StreamEvents" {
+		stub.delay = time.Hour
+	}
 	select {
 	case <-time.After(stub.delay):
 	case <-s.ctx.Done():
@@ -309,6 +314,41 @@ func TestOpenClientLeavesAnIsolatedAgent(t *testing.T) {
 		_ = c.fireEvent(t.Context())
 		c.expectCalls(t, "a FireEvent", "b FireEvent")
 	})
+}
+
+func TestEventStreamLeavesItsAgentOnlyForABetterAgent(t *testing.T) {
+	isolated := stubAgent{isIsolated: true}
+	for name, test := range map[string]struct {
+		a, b stubAgent
+		want error
+	}{
+		"healthy":       {},
+		"isolated":      {a: isolated, want: errIsolated},
+		"evicted":       {b: stubAgent{evicts: "a"}, want: errEvicted},
+		"both isolated": {a: isolated, b: isolated},
+		"other is off":  {a: isolated, b: failing("", errRefused)},
+	} {
+		withStubs(t, make([]stubAgent, 2), func(t *testing.T, c *stubCluster) {
+			ctx, cancel := context.WithTimeout(t.Context(), probeInterval+3*streamCheckInterval)
+			defer cancel()
+			stream, err := c.StreamEvents(ctx, new(secgossipv1.StreamEventsRequest))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stream.Close()
+			if _, err := stream.Receive(); err != nil {
+				t.Fatal(err)
+			}
+			c.replace("b", test.b)
+			test.a.isStreamIdle = true
+			c.replace("a", test.a)
+			_, err = stream.Receive()
+			want := cmp.Or(test.want, context.DeadlineExceeded)
+			if !errors.Is(err, want) || errors.Is(err, ErrAgentLeft) != (test.want != nil) {
+				t.Errorf("%s: got %v, want %v", name, err, want)
+			}
+		})
+	}
 }
 
 // Threat K19: a stolen keeper confirms its own eviction, and drops it.

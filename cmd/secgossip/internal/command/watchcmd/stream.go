@@ -2,6 +2,7 @@ package watchcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // NewStreamCmd returns the command `stream`.
@@ -55,7 +57,7 @@ func followStream[T any](
 		defer stop()
 		reopen := func() (session.Receiver[T], error) { return open(ctx, s) }
 		stream, err := reopen()
-		err = session.ReadAll(s, &renewingStream[T]{Receiver: stream, reopen: reopen, warn: e.Warn}, err,
+		err = session.ReadAll(s, &reopeningStream[T]{Receiver: stream, reopen: reopen, warn: e.Warn}, err,
 			func(batch T) error {
 				if ctx.Err() != nil {
 					return ctx.Err() // stdout may be closed
@@ -69,32 +71,38 @@ func followStream[T any](
 	})
 }
 
-// renewingStream is a stream that outlasts its token. The agent ends a stream when the token that opened it expires,
-// but the client has usually renewed that token by then.
-type renewingStream[T any] struct {
+// reopeningStream is a stream that outlasts its token, and follows the client to another agent. The agent ends a
+// stream when the token that opened it expires, but the client has usually renewed that token by then.
+type reopeningStream[T any] struct {
 	session.Receiver[T]
 	reopen      func() (session.Receiver[T], error)
 	warn        func(text string, args ...any)
 	hasReceived bool
 }
 
-// Receive returns the next response. If the agent refuses the client after a response, Receive opens the stream again.
-// If that fails too, it returns the first refusal.
-func (r *renewingStream[T]) Receive() (T, error) {
-	batch, refusal := r.Receiver.Receive()
-	if !r.hasReceived || connect.CodeOf(refusal) != connect.CodeUnauthenticated {
+// Receive returns the next response. If the agent refuses the client after a response, or if the client leaves the
+// agent, Receive opens the stream again. If that fails too, it returns the first error.
+func (r *reopeningStream[T]) Receive() (T, error) {
+	batch, endErr := r.Receiver.Receive()
+	var warning string
+	switch {
+	case errors.Is(endErr, rpc.ErrAgentLeft):
+		warning = "reconnected to another agent; records from the last few minutes may be missing or duplicated"
+	case r.hasReceived && connect.CodeOf(endErr) == connect.CodeUnauthenticated:
+		warning = "reconnected with the renewed token; records from around this time may be missing or duplicated"
+	default:
 		r.hasReceived = true
-		return batch, refusal
+		return batch, endErr
 	}
 	next, err := r.reopen()
 	if err == nil {
 		batch, err = next.Receive()
 	}
 	if err != nil {
-		return batch, refusal
+		return batch, endErr
 	}
 	r.Receiver = next
-	r.warn("reconnected with the renewed token; records from around this time may be missing or duplicated")
+	r.warn(warning)
 	return batch, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // fakeStream returns its lines, and then its error.
@@ -25,7 +26,7 @@ func (f *fakeStream) Receive() (string, error) {
 	return line, nil
 }
 
-func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
+func TestStreamContinuesOnlyWithARenewedTokenOrAnotherAgent(t *testing.T) {
 	refusal := connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
 	for name, test := range map[string]struct {
 		first, second fakeStream
@@ -35,12 +36,15 @@ func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
 		"renewed": {
 			fakeStream{[]string{"a"}, refusal}, fakeStream{[]string{"b"}, io.EOF}, []string{"a", "!", "b"}, io.EOF,
 		},
+		"isolated": {
+			fakeStream{[]string{"a"}, rpc.ErrAgentLeft}, fakeStream{[]string{"b"}, io.EOF}, []string{"a", "!", "b"}, io.EOF,
+		},
 		"evicted": {fakeStream{[]string{"a"}, refusal}, fakeStream{nil, io.ErrClosedPipe}, []string{"a"}, refusal},
 		"stopped": {fakeStream{[]string{"a"}, io.EOF}, fakeStream{[]string{"b"}, io.EOF}, []string{"a"}, io.EOF},
 		"refused": {fakeStream{nil, refusal}, fakeStream{[]string{"b"}, io.EOF}, nil, refusal},
 	} {
 		var got []string
-		stream := &renewingStream[string]{
+		stream := &reopeningStream[string]{
 			Receiver: &test.first, warn: func(string, ...any) { got = append(got, "!") },
 			reopen: func() (session.Receiver[string], error) { return &test.second, nil },
 		}
