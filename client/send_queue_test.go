@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -205,4 +206,45 @@ func TestEventThatMayHaveBeenAcceptedHasAnID(t *testing.T) {
 			t.Errorf("event %d: got %+v, want an error and its id", i, fired)
 		}
 	}
+}
+
+func TestFireAllRefusesASinglePayload(t *testing.T) {
+	client, _ := newEventAgent(t, nil)
+	fired := client.FireAll(t.Context(), rpcauth.EventRequest{Name: "deploy", Payload: []byte("v1")})
+	if len(fired) != 1 || !errors.Is(fired[0].Err, ErrEvent) {
+		t.Errorf("got %v, want one result with ErrEvent", fired)
+	}
+	if fired := client.FireAll(t.Context(), rpcauth.EventRequest{Name: "deploy"}); len(fired) != 0 {
+		t.Errorf("without any payload: got %v, want no result", fired)
+	}
+}
+
+// narrowAgent needs a second for each event, and receives one event at a time.
+type narrowAgent struct {
+	*eventAgent
+	link chan struct{}
+}
+
+func (a narrowAgent) FireEvent(ctx context.Context, _ *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
+	a.link <- struct{}{}
+	defer func() { <-a.link }()
+	time.Sleep(time.Second)
+	return new(secgossipv1.FireEventResponse), ctx.Err()
+}
+
+func TestLargeEventsDoNotTimeOutWhileTheyWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, agent := newEventAgent(t, nil)
+		client.AgentServiceClient = narrowAgent{agent, make(chan struct{}, 1)}
+		var calls sync.WaitGroup
+		for range 16 {
+			calls.Go(func() {
+				req := rpcauth.EventRequest{Name: "deploy", Payload: make([]byte, 100<<10)}
+				if _, err := client.Fire(t.Context(), req); err != nil {
+					t.Errorf("got %v, want no error", err)
+				}
+			})
+		}
+		calls.Wait()
+	})
 }
