@@ -125,3 +125,13 @@ func remoteError(code connect.Code, message string) error {
 }
 
 var errAny = errors.New("an error")
+
+func TestBusyWaitEndsAtItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		busy, deadline := remoteError(connect.CodeResourceExhausted, "too many"), time.Now().Add(time.Minute)
+		err := repeatWhileBusy(t.Context(), deadline, func() error { return busy })
+		if err != busy || !time.Now().Equal(deadline) {
+			t.Errorf("got %v at %v, want the refusal at %v", err, time.Now(), deadline)
+		}
+	})
+}

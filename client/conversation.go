@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
@@ -18,6 +21,9 @@ import (
 const (
 	// reconnectPause is the pause before a call is repeated.
 	reconnectPause = 250 * time.Millisecond
+
+	// maxBusyWaitPause limits the average pause of a wait that a busy agent has refused.
+	maxBusyWaitPause = 2 * time.Second
 
 	// rejoinTime is how long the client waits for absent hosts after a lost connection. The agent may have
 	// restarted, and then needs this time to find the other members.
@@ -91,6 +97,21 @@ func (c *conversation) repeat(ctx context.Context, deadline time.Time, try func(
 		}
 		if !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
 			return cmp.Or(ctx.Err(), err)
+		}
+	}
+}
+
+// repeatWhileBusy calls wait again while the agent has no room for another wait, until the deadline. The pauses are
+// random, so that concurrent waits do not return together.
+func repeatWhileBusy(ctx context.Context, deadline time.Time, wait func() error) error {
+	for pause := busyPause; ; pause = min(2*pause, maxBusyWaitPause) {
+		err := wait()
+		isBusy := isRefused(err) && connect.CodeOf(err) == connect.CodeResourceExhausted
+		if !isBusy || !time.Now().Before(deadline) {
+			return err
+		}
+		if !retry.Sleep(ctx, min(pause/2+rand.N(pause), time.Until(deadline))) {
+			return ctx.Err()
 		}
 	}
 }

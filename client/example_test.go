@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Fire an event, and print the result of each host.
+// Fire an event, print the result of each host, and check that the event has succeeded.
 func ExampleClient_Wait() {
 	ctx := context.Background()
 	agent, err := client.Open(os.Getenv("SECGOSSIP_HOME"), "")
@@ -26,12 +26,34 @@ func ExampleClient_Wait() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	hasRun, isOK := false, true
 	for _, host := range hosts {
 		fmt.Println(host.Node, host.State)
-		hasRun, isOK = hasRun || host.State == client.StateDone, isOK && host.IsOK()
 	}
-	fmt.Println("deployed:", hasRun && isOK)
+	if err := client.CheckResults(hosts); err != nil {
+		fmt.Println("not deployed:", err)
+		return
+	}
+	fmt.Println("deployed")
+}
+
+// Print each deploy event, also across restarts of the agent. This example ends after the payload "v2".
+func ExampleClient_WatchEvents() {
+	agent, err := client.Open(os.Getenv("SECGOSSIP_HOME"), "")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer agent.Close()
+	for record, err := range agent.WatchEvents(context.Background(), "user:deploy") {
+		if err != nil {
+			log.Print(err) // events may be missing; the loop reconnects
+			continue
+		}
+		event := record.GetUser()
+		fmt.Printf("%s %q\n", event.GetName(), event.GetPayload())
+		if string(event.GetPayload()) == "v2" {
+			return
+		}
+	}
 }
 
 // Follow the live members, also across restarts of the agent. This example ends when db-1 is alive.

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -14,12 +13,6 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
-)
-
-// WatchMembers pauses for firstReconnectPause after an error. The pause doubles up to maxReconnectPause.
-const (
-	firstReconnectPause = 250 * time.Millisecond
-	maxReconnectPause   = 5 * time.Second
 )
 
 // suspectPollInterval is how often WatchMembers lists the members while a member is suspect. No event reports that a
@@ -51,72 +44,63 @@ func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, e
 }
 
 // WatchMembers yields the result of Members at once, and again when a member joins, leaves, fails or changes its tags.
-// Two consecutive lists may be equal. It needs the grants members:read and monitor. A healthy member is "suspect" for
-// a moment after a lost probe. To keep it in the list, select the status "alive|suspect".
+// Two consecutive lists may be equal. It needs the grants members:read and monitor.
+//
+// A healthy member is "suspect" for a moment after a lost probe. If a list is made at that moment, another list follows
+// when the suspicion ends. To keep such a member in each list, select the status "alive|suspect".
 //
 // If the agent stops or is unreachable, WatchMembers yields the error. If the loop continues, it reconnects and yields
 // the current list. The sequence ends with ctx. It also ends after ErrClosed, a missing grant or an invalid filter.
 func (c *Client) WatchMembers(ctx context.Context, filter MemberFilter) iter.Seq2[[]*Member, error] {
 	return func(yield func([]*Member, error) bool) {
-		for pause := firstReconnectPause; ; pause = min(2*pause, maxReconnectPause) {
-			err := c.replaceErrorIfClosed(c.streamMembers(ctx, filter, func(members []*Member) bool {
-				pause = firstReconnectPause
-				return yield(members, nil)
-			}))
-			if err == nil || ctx.Err() != nil || !yield(nil, err) || isPermanent(err) {
-				return
-			}
-			if !retry.Sleep(ctx, pause) {
-				return
-			}
+		changes := []string{
+			"member-join", "member-leave", "member-failed", "member-update", "member-reap", "member-evict",
 		}
+		yieldError := func(err error) bool { return yield(nil, err) }
+		// The first response shows that the stream is open, so no change after the first list is lost.
+		c.watch(ctx, changes, yieldError, func(*secgossipv1.StreamEventsResponse) error {
+			return c.yieldMembers(ctx, filter, yield)
+		})
 	}
 }
 
-// streamMembers passes the members to yield after each member event. It returns nil if yield returns false.
-func (c *Client) streamMembers(ctx context.Context, filter MemberFilter, yield func([]*Member) bool) error {
+// yieldMembers yields the current members. While a member is suspect, it polls the agent and yields each change.
+func (c *Client) yieldMembers(ctx context.Context, filter MemberFilter, yield func([]*Member, error) bool) error {
+	var previous []*Member
+	for isFirst := true; ; isFirst = false {
+		members, hasSuspect, err := c.listWithSuspicion(ctx, filter)
+		if err != nil {
+			return err
+		}
+		isNew := isFirst || !slices.EqualFunc(members, previous, isSameMember)
+		if isNew && !yield(slices.Clone(members), nil) {
+			return errLoopEnded
+		}
+		if !hasSuspect {
+			return nil
+		}
+		if !retry.Sleep(ctx, suspectPollInterval) {
+			return ctx.Err()
+		}
+		previous = members
+	}
+}
+
+// listWithSuspicion is like Members. It also reports whether a member with a matching name and tags is suspect.
+func (c *Client) listWithSuspicion(ctx context.Context, filter MemberFilter) (_ []*Member, hasSuspect bool, _ error) {
 	status, err := rpcauth.WholeMatch("status", filter.Status)
 	if err != nil {
-		return connect.NewError(connect.CodeInvalidArgument, err.Error())
+		return nil, false, connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := c.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{
-		"member-join", "member-leave", "member-failed", "member-update", "member-reap", "member-evict",
-	}})
+	all, err := c.Members(ctx, MemberFilter{Name: filter.Name, Tags: filter.Tags})
 	if err != nil {
-		return err
+		return nil, false, err
 	}
-	defer stream.Close()
-	for {
-		// The first message shows that the stream is open, so no change after the first list is lost.
-		if _, err := stream.Receive(); err != nil {
-			return replaceErrorIfStopped(err, "the agent has stopped")
-		}
-		var shown []*Member
-		for isFirst, hasSuspect := true, true; hasSuspect; isFirst = false {
-			all, err := c.Members(ctx, MemberFilter{Name: filter.Name, Tags: filter.Tags})
-			if err != nil {
-				return err
-			}
-			hasSuspect = slices.ContainsFunc(all, func(m *Member) bool { return m.GetStatus() == "suspect" })
-			members := slices.DeleteFunc(all, func(m *Member) bool { return !status.MatchString(m.GetStatus()) })
-			isNew := isFirst || !slices.EqualFunc(members, shown, isSameMember)
-			if isNew && !yield(slices.Clone(members)) || hasSuspect && !retry.Sleep(ctx, suspectPollInterval) {
-				return nil
-			}
-			shown = members
-		}
-	}
+	hasSuspect = slices.ContainsFunc(all, func(m *Member) bool { return m.GetStatus() == "suspect" })
+	return slices.DeleteFunc(all, func(m *Member) bool { return !status.MatchString(m.GetStatus()) }), hasSuspect, nil
 }
 
 func isSameMember(a, b *Member) bool {
-	return a.GetName() == b.GetName() && a.GetAddr() == b.GetAddr() && a.GetStatus() == b.GetStatus() &&
-		maps.Equal(a.GetTags(), b.GetTags())
-}
-
-// isPermanent reports whether a call would fail in the same way on a new connection.
-func isPermanent(err error) bool {
-	code := connect.CodeOf(err)
-	return errors.Is(err, ErrClosed) || code == connect.CodePermissionDenied || code == connect.CodeInvalidArgument
+	return a.GetName() == b.GetName() && a.GetAddr() == b.GetAddr() && a.GetPort() == b.GetPort() &&
+		a.GetStatus() == b.GetStatus() && maps.Equal(a.GetTags(), b.GetTags())
 }

@@ -12,7 +12,6 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -69,12 +68,10 @@ const (
 // not wait for a host that was evicted or has left for good, nor for a handler that cannot run. That handler has
 // StateRunning, because the event stays queued.
 //
-// A failed handler or an absent host is not an error, so check each [HostResult]. If ctx ends or a call fails, Wait
-// returns the results so far with the error. The error is io.EOF if the agent stops. A client with several agents
-// continues at any of them instead. The grant for the event is sufficient.
-//
-// Also check that some host has StateDone, as `secgossip event --wait=done` does. A misspelled name gives
-// StateNoHandler on all hosts, and so does an event that the hosts have forgotten. They store 4,096 results.
+// A failed handler, an absent host or a misspelled event is not an error, so pass the results to [CheckResults]. If ctx
+// ends or a call fails, Wait returns the results so far with the error. The error is io.EOF if the agent stops. A
+// client with several agents continues at any of them instead. If the agent is busy with other waits, Wait keeps
+// trying. The grant for the event is sufficient.
 func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 	return c.WaitWith(ctx, event, WaitOptions{})
 }
@@ -150,18 +147,14 @@ func (w *eventWait) run(ctx context.Context) error {
 }
 
 // repeatIfAllowed calls try again while the agent is busy, and after a lost connection if canReconnect is set.
-func (w *eventWait) repeatIfAllowed(ctx context.Context, try func() (hasAbsent bool, err error)) (err error) {
-	for pause := busyPause; ; pause = min(2*pause, maxReconnectPause) {
+func (w *eventWait) repeatIfAllowed(ctx context.Context, try func() (hasAbsent bool, err error)) error {
+	return repeatWhileBusy(ctx, w.deadline, func() error {
 		if w.canReconnect {
-			err = w.repeat(ctx, w.deadline, try)
-		} else {
-			_, err = try()
+			return w.repeat(ctx, w.deadline, try)
 		}
-		isBusy := connect.CodeOf(err) == connect.CodeResourceExhausted
-		if !isBusy || time.Until(w.deadline) < pause || !retry.Sleep(ctx, pause) {
-			return err
-		}
-	}
+		_, err := try()
+		return err
+	})
 }
 
 // listHosts returns the sorted names of the hosts in a state.
