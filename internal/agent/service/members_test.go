@@ -48,6 +48,7 @@ func TestClientsOnTheInternetGetAKeepersPublicAddress(t *testing.T) {
 	for name, test := range map[string]struct{ caller, inUse, advertised, want string }{
 		"internet":          {"198.51.100.9", "10.0.0.3", all, "203.0.113.3"},
 		"IPv6":              {"2001:db8:1::9", "10.0.0.3", all, "2001:db8::3"},
+		"other family":      {"2001:db8:1::9", "10.0.0.3", "10.0.0.3:7946 203.0.113.3:7946", "203.0.113.3"},
 		"same network":      {"10.0.0.9", "10.0.0.3", all, "10.0.0.3"},
 		"tunnel":            {"127.0.0.1", "10.0.0.3", all, "10.0.0.3"},
 		"local socket":      {"", "10.0.0.3", all, "10.0.0.3"},
