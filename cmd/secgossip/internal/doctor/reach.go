@@ -75,7 +75,11 @@ func endpointFinding(endpoint string, all []EndpointResult, seen []string) (Find
 	case !short && !stream && stranger:
 		found = problem.OtherHostAnswers.New(endpoint, "", observed)
 	case !short && !stream:
-		found = problem.PortBlocked.New(endpoint, openPortHint(endpoint, "tcp", "udp"), observed)
+		fix := openPortHint(endpoint, "tcp", "udp")
+		if !isPrivate(endpoint) && slices.ContainsFunc(seen, isPrivate) {
+			fix = problem.Do("if all hosts gossip over your private network, change nothing. Otherwise, {}", fix)
+		}
+		found = problem.PortBlocked.New(endpoint, fix, observed)
 	case !short:
 		found = problem.OnlyTCPArrives.New(endpoint, openPortHint(endpoint, "udp"))
 	default:

@@ -76,3 +76,13 @@ func TestAPrivateAddressIsNotOfferedAsThePublicAddress(t *testing.T) {
 		t.Errorf("got %+v, want one finding without the private address", found)
 	}
 }
+
+func TestAClosedPublicPortMayStayClosedOnlyInAPrivateNetwork(t *testing.T) {
+	closed := EndpointResult{Endpoint: "203.0.113.2:7946", Stream: "silent"}
+	for seenFrom, want := range map[string]bool{"10.0.0.2:7946": true, "203.0.113.2:7946": false} {
+		found := CheckReachability([]ProbeReport{{SeenFrom: seenFrom, Endpoints: []EndpointResult{closed}}})
+		if len(found) != 1 || strings.Contains(found[0].NextStep, "change nothing") != want {
+			t.Errorf("seen from %s: got %+v, want one finding that allows the closed port: %t", seenFrom, found, want)
+		}
+	}
+}
