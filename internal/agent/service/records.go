@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -117,7 +118,7 @@ func memberMessage(m secgossip.Member) *secgossipv1.Member {
 		Since:          timestamppb.New(m.Since),
 	}
 	if m.Endpoint.IsValid() {
-		out.Addr = m.Endpoint.Addr().String()
+		out.Addr = scalar.DropOddZone(m.Endpoint.Addr()).String() // clients refuse other zones
 	}
 	return out
 }
