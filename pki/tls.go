@@ -126,6 +126,9 @@ func (t *Trust) issuerUnder(root *x509.Certificate, id []byte) *x509.Certificate
 func GuestTLS(own func() (*tls.Certificate, error)) *tls.Config {
 	config := baseTLS()
 	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() }
+	// A keeper's answer must share a record with the start of its trust lists. Otherwise a cut between two records
+	// would hide the lists, because crypto/tls reports that cut as a clean end.
+	config.DynamicRecordSizingDisabled = true
 	return config
 }
 

@@ -41,17 +41,36 @@ func (c InitialConfig) Marshal() ([]byte, error) {
 	for _, text := range c.EventHandlers {
 		note(handler.ParseSpec(text))
 	}
-	for _, target := range c.RetryJoin {
-		// Reject providers, because the issuer of an identity must not choose which programs another host runs.
-		if _, _, ok := discover.ParseProviderTarget(target); ok {
-			return nil, fmt.Errorf("%.64q: %w", target, discover.ErrProviderNotAllowed)
-		}
-	}
 	text, err := yaml.Dump(c)
 	if err = errors.Join(append(problems, err)...); err != nil || string(text) == "{}\n" {
 		return nil, err
 	}
+	if err := checkJoinAddresses(text, c.RetryJoin); err != nil {
+		return nil, err
+	}
 	return text, nil
+}
+
+// checkJoinAddresses reads the file in text as the agent will. It returns an error unless retry-join consists of
+// exactly these addresses. Threat C12: the issuer of an identity supplies them, and must not choose a program.
+func checkJoinAddresses(text []byte, addresses []string) error {
+	values, err := decodeFile("config.yaml", text)
+	if err != nil {
+		return err
+	}
+	var targets []string
+	for _, item := range values.itemsOf("retry-join").split(splitJoinTargets) {
+		if _, _, isProgram := discover.ParseProviderTarget(item.text); isProgram {
+			return fmt.Errorf("%.64q: %w", item.text, discover.ErrProviderNotAllowed)
+		}
+		targets = append(targets, item.text)
+	}
+	for i, address := range addresses {
+		if i >= len(targets) || targets[i] != address || discover.CheckTarget(address) != nil {
+			return fmt.Errorf("join address %.64q: expected HOST or HOST:PORT", address)
+		}
+	}
+	return nil
 }
 
 // ReadAdvertise returns the advertise setting of a home, as the user wrote it.

@@ -68,8 +68,8 @@ func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*R
 	if answer.Refusal != Granted {
 		return writeMessage(conn, reply)
 	}
-	// A single write puts the end of the answer and the start of the trust lists into the same TLS record. So
-	// an attacker cannot hide the lists by cutting the connection after the answer.
+	// With pki.GuestTLS, a single write puts the answer and the start of the trust lists into the same TLS record.
+	// So an attacker cannot hide the lists by cutting the connection after the answer.
 	message := appendMessage(nil, reply)
 	written, err := conn.Write(appendTrustLists(message, trust.TrustLists()))
 	if written >= len(message) {

@@ -2,8 +2,10 @@ package enroll
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -84,4 +86,22 @@ func FuzzTrustLists(f *testing.F) {
 			t.Errorf("got %x and error %v, want %x", again, err, lists)
 		}
 	})
+}
+
+// Package tls reports a cut between two records as a clean end, which would read as "no lists". Each Read returns the
+// data of one record.
+func TestLargestAnswerSharesItsRecordWithTheTrustLists(t *testing.T) {
+	k := newKeeper(t, "prod")
+	ours, theirs := net.Pipe()
+	defer theirs.Close()
+	answer := appendMessage(nil, make([]byte, maxMessage))
+	k.handlers.Go(func() {
+		defer ours.Close()
+		conn := tls.Server(ours, pki.GuestTLS(func() (*tls.Certificate, error) { return &k.certificate, nil }))
+		_, _ = conn.Write(appendTrustLists(answer, [][]byte{make([]byte, 2*maxMessage)})) // the reader leaves early
+	})
+	size, err := tls.Client(theirs, pki.FirstContactTLS()).Read(make([]byte, 4*maxMessage))
+	if err != nil || size <= len(answer) {
+		t.Errorf("the first record has %d bytes (%v), want more than the %d of the answer", size, err, len(answer))
+	}
 }
