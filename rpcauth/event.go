@@ -57,7 +57,7 @@ type Event struct {
 	// Payloads holds one payload for each event of a batch. Each splits the batch.
 	Payloads [][]byte
 
-	matcher tagMatcher
+	matcher *tagMatcher
 }
 
 // CheckPayload returns ErrPayload unless payload matches the digest and size in the event.
@@ -168,9 +168,6 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 		return nil, fmt.Errorf("payload of %d bytes: the limit for an event is %d (1 MiB)",
 			len(r.Payload), MaxLargePayload)
 	}
-	if _, err := compileTagFilters(r.Tags); err != nil {
-		return nil, err
-	}
 	expires := now.Add(cmp.Or(r.Life, DefaultEventLife))
 	body := &eventBody{requestBody: newRequest(rawToken, r.Nodes, now, expires), Coalesce: r.Coalesce}
 	body.Name, body.LTime, body.Tags = r.Name, cmp.Or(r.LTime, LamportTime(now, 0)), sortTagFilters(r.Tags)
@@ -186,7 +183,11 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 	} else {
 		body.Payload = r.Payload
 	}
-	return body, eventKind.checkRequestBody(body)
+	if err := eventKind.checkRequestBody(body); err != nil {
+		return nil, err
+	}
+	_, err := compileTagFilters(body.Tags) // after the limits, because compiling is expensive
+	return body, err
 }
 
 // SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants

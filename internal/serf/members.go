@@ -1,13 +1,8 @@
-//lint:file-ignore ST1005 Scripts and clients know these texts from Serf.
-
 package serf
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/netip"
-	"regexp"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -27,64 +22,16 @@ type Member struct {
 	DelegateMin, DelegateMax, DelegateCur uint8
 }
 
-// Filter selects members with regular expressions. An empty Name or Status matches all members.
-type Filter struct {
-	Tags         map[string]string
-	Status, Name string
-}
-
-// ErrExpression is returned if a regular expression in a filter is invalid.
-var ErrExpression = errors.New("Failed to compile regex")
-
 // Members lists the members of the cluster.
 func (a Agent) Members(ctx context.Context) ([]Member, error) {
 	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.ListMembers, new(secgossipv1.ListMembersRequest))
 	return toSerfMembers(answer.GetMembers()), err
 }
 
-// Choose returns the members that match the filter.
-func (f Filter) Choose(members []Member) ([]Member, error) {
-	name, badName := compileAnchored(f.Name)
-	status, badStatus := compileAnchored(f.Status)
-	tags := make(map[string]*regexp.Regexp)
-	err := errors.Join(badName, badStatus)
-	for tag, expression := range f.Tags {
-		var bad error
-		tags[tag], bad = compileAnchored(expression)
-		err = errors.Join(err, bad)
-	}
-	if err != nil {
-		return nil, err
-	}
-	chosen := []Member{}
-next:
-	for _, m := range members {
-		if f.Name != "" && !name.MatchString(m.Name) || f.Status != "" && !status.MatchString(m.Status) {
-			continue
-		}
-		for tag, expression := range tags {
-			if !expression.MatchString(m.Tags[tag]) { // a missing tag counts as empty
-				continue next
-			}
-		}
-		chosen = append(chosen, m)
-	}
-	return chosen, nil
-}
-
-// compileAnchored anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes "^a|b$".
-func compileAnchored(expression string) (*regexp.Regexp, error) {
-	compiled, err := regexp.Compile("^" + expression + "$")
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrExpression, err)
-	}
-	return compiled, nil
-}
-
 func toSerfMembers(members []*secgossipv1.Member) []Member {
 	all := make([]Member, 0, len(members))
 	for _, m := range members {
-		addr, _ := netip.ParseAddr(m.GetAddr()) // the agent has validated the address
+		addr, _ := netip.ParseAddr(m.GetAddr()) // package rpc has checked the address
 		tags := m.GetTags()
 		if tags == nil {
 			tags = make(map[string]string)

@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
+	"regexp/syntax"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -54,7 +54,10 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), onRecord func(Q
 		req.Timeout = min(max(q.Timeout, rpcauth.MinQueryTimeout), rpcauth.MaxQueryTimeout)
 	}
 	for name, expression := range q.FilterTags {
-		if _, err := regexp.Compile(expression); err != nil {
+		if len(expression) > rpcauth.MaxTagExpr { // a request can have a megabyte, which is too expensive to parse
+			return fmt.Errorf("filter for tag %.64q: an expression of %d bytes is too long", name, len(expression))
+		}
+		if _, err := syntax.Parse(expression, syntax.Perl); err != nil {
 			return fmt.Errorf("%w: %w", ErrExpression, err)
 		}
 		// Serf matches a substring, but secgossip matches the whole value.

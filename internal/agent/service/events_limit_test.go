@@ -9,8 +9,13 @@ import (
 )
 
 func TestFireEventsRefusesTooManyEntries(t *testing.T) {
-	_, err := new(service).FireEvents(t.Context(), &secgossipv1.FireEventsRequest{Events: make([][]byte, 32000)})
-	if connect.CodeOf(err) != connect.CodeInvalidArgument {
-		t.Errorf("got %v, want invalid_argument", err)
+	for entries, want := range map[int]connect.Code{
+		maxEventsPerCall:     connect.CodeUnauthenticated, // the next check
+		maxEventsPerCall + 1: connect.CodeInvalidArgument,
+	} {
+		_, err := new(service).FireEvents(t.Context(), &secgossipv1.FireEventsRequest{Events: make([][]byte, entries)})
+		if connect.CodeOf(err) != want {
+			t.Errorf("%d entries: got %v, want %v", entries, err, want)
+		}
 	}
 }

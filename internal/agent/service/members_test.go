@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,16 +16,13 @@ import (
 // A client that may list members must not be able to occupy a CPU for minutes.
 func TestMemberFilterTimesOut(t *testing.T) {
 	members := []secgossip.Member{{Name: "web-1", Status: secgossip.StatusAlive, Tags: map[string]string{"role": "web"}}, {Name: "db-1"}}
-	c, err := newMemberFilter(&secgossipv1.ListMembersRequest{Name: "web.*", Tags: map[string]string{"role": "w?eb"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if chosen, err := c.apply(t.Context(), members); err != nil || len(chosen) != 1 || chosen[0].Name != "web-1" {
+	req := &secgossipv1.ListMembersRequest{Name: "web.*", Tags: map[string]string{"role": "w?eb"}}
+	if chosen, err := filterMembers(t.Context(), slices.Clone(members), req); err != nil || len(chosen) != 1 || chosen[0].Name != "web-1" {
 		t.Errorf("in time: got %v, %v, want web-1", chosen, err)
 	}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	chosen, err := c.apply(over, members)
+	chosen, err := filterMembers(over, members, req)
 	if connect.CodeOf(err) != connect.CodeResourceExhausted || !strings.Contains(err.Error(), "5s") || chosen != nil {
 		t.Errorf("when time is over: got %v, %v, want nobody and an error with the limit", chosen, err)
 	}
@@ -37,7 +35,7 @@ func TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo(t *testing.T) {
 		"status: ":     {Status: long},
 		`tag "role": `: {Tags: map[string]string{"role": long}},
 	} {
-		if _, err := newMemberFilter(req); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "the limit is 1000") {
+		if _, err := filterMembers(t.Context(), nil, req); err == nil || !strings.HasPrefix(err.Error(), "invalid_argument: "+want) || !strings.Contains(err.Error(), "the limit is 1000") {
 			t.Errorf("%s: got %v, want an error with the field and the limit", want, err)
 		}
 	}
@@ -62,6 +60,14 @@ func TestClientsOnTheInternetGetAKeepersPublicAddress(t *testing.T) {
 		caller, _ := netip.ParseAddr(test.caller)
 		if got := addressForCaller(caller, netip.MustParseAddr(test.inUse), advertised); got.String() != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+func TestListedAddressKeepsOnlyAPlainZone(t *testing.T) {
+	for source, want := range map[string]string{"[fe80::1%eth0.7]:1": "fe80::1%eth0.7", "[fe80::1%lan@1]:1": "fe80::1"} {
+		if got := memberMessage(secgossip.Member{Endpoint: netip.MustParseAddrPort(source)}).GetAddr(); got != want {
+			t.Errorf("%s: got %q, want %q", source, got, want)
 		}
 	}
 }

@@ -1,13 +1,25 @@
-// Package pattern compiles regular expressions on first use. Every command and every handler run starts a new
-// process, and most processes use few of the expressions. Compiling all of them at startup would waste time.
+// Package pattern compiles regular expressions with little time and memory.
 package pattern
 
 import (
 	"regexp"
+	"regexp/syntax"
 	"sync"
 )
 
-// New returns a function that returns the compiled expression. The function panics if text is not valid.
+// New returns a function that compiles the expression on first use, and panics if text is not valid. Every command and
+// every handler run starts a new process, and most processes use few of the expressions.
 func New(text string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
+}
+
+// CompileSmall is like regexp.Compile, for an expression from another program. If an expression begins with an anchor,
+// regexp copies a class of characters for each repetition, which takes 8 MB for ^\pL{990}$. CompileSmall prevents that
+// with an empty group before the anchor.
+func CompileSmall(expression string) (*regexp.Regexp, error) {
+	// The group must not appear in an error, or become the operand of a leading repetition.
+	if _, err := syntax.Parse(expression, syntax.Perl); err != nil {
+		return nil, err
+	}
+	return regexp.Compile(`(?:)` + expression)
 }
