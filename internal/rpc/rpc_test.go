@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/ed25519"
@@ -8,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -402,5 +404,19 @@ func TestAClientFollowsNoRedirect(t *testing.T) {
 	case got := <-elsewhere:
 		t.Errorf("the token went elsewhere: %q", got)
 	default:
+	}
+}
+
+func TestOptionsRequestGoesThroughTheGate(t *testing.T) {
+	a := startAgent(t)
+	config, _ := a.credentials(t, "ops", "admin")
+	config.NextProtos = []string{"http/1.1"}
+	conn := must(tls.Dial("tcp", a.addr, config))
+	defer conn.Close()
+	fmt.Fprint(conn, "OPTIONS * HTTP/1.1\r\nHost: agent\r\n\r\n")
+	response := must(http.ReadResponse(bufio.NewReader(conn), nil))
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusUnauthorized {
+		t.Errorf("without a token: got %s, want 401", response.Status)
 	}
 }

@@ -60,6 +60,8 @@ func NewServer(handler http.Handler) *http.Server {
 		// net/http logs every broken request, which would let any peer flood the log. RecoverGate and
 		// recoverPanics log panics separately.
 		ErrorLog: log.New(io.Discard, "", 0),
+		// Otherwise net/http answers OPTIONS * before the gate has checked the token.
+		DisableGeneralOptionsHandler: true,
 	}
 }
 

@@ -107,6 +107,8 @@ func NewServer(gather func() []Metric, unhealthyReason func() string) *http.Serv
 		WriteTimeout:      callTimeout,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          log.New(io.Discard, "", 0), // unauthenticated peers control the messages
+
+		DisableGeneralOptionsHandler: true,
 	}
 	server.SetKeepAlivesEnabled(false) // an idle connection would occupy one of the few slots
 	return server

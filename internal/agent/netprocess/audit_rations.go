@@ -7,7 +7,8 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/audit"
 )
 
-// Refusals and renewals need no grant, so any client could push all other records out of the audit log with them.
+// Refusals and renewals need no grant, so any client could push all other records out of the audit log with them,
+// and fill the agent's log.
 
 // rationBurst is the number of such records that a client may cause at once. It then gets one record a minute.
 const rationBurst = 20
@@ -19,8 +20,9 @@ type ration struct {
 	latest  audit.Record // of the omitted calls
 }
 
-// addRationedRecord adds the record of a refusal or a renewal, or only counts the call for flushRations.
-func (a *auditor) addRationedRecord(record audit.Record) {
+// addRationedRecord adds the record of a refusal or a renewal, or only counts the call for flushRations. It
+// reports whether it has added the record.
+func (a *auditor) addRationedRecord(record audit.Record) bool {
 	a.mu.Lock()
 	r := cmp.Or(a.rations[record.Actor], new(ration))
 	a.rations[record.Actor] = r
@@ -34,9 +36,10 @@ func (a *auditor) addRationedRecord(record audit.Record) {
 	if hasRoom {
 		a.addRecord(record)
 	}
+	return hasRoom
 }
 
-// flushRations writes the latest omitted record of each client, with the number of omitted calls.
+// flushRations logs and writes the latest omitted record of each client, with the number of omitted calls.
 func (a *auditor) flushRations() {
 	var summaries []audit.Record
 	a.mu.Lock()
@@ -55,5 +58,7 @@ func (a *auditor) flushRations() {
 	a.mu.Unlock()
 	for _, record := range summaries {
 		a.addRecord(record)
+		a.logger.Warn("refused calls and renewals omitted from the log", "principal", record.Actor,
+			"skipped", record.Count, "procedure", record.Action, "reason", record.Result)
 	}
 }
