@@ -3,6 +3,7 @@ package sanitize
 
 import (
 	"fmt"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -20,8 +21,28 @@ func HasSecret(text string) bool { return secretPattern().MatchString(text) }
 // HideSecrets removes the secrets that a user has passed as arguments, because CI systems store the errors of a job.
 func HideSecrets(text string) string { return secretPattern().ReplaceAllString(text, "<secret>") }
 
+// CI systems obey commands in the output of a job, for example to set the variables of its later steps.
+var (
+	// ciCommandPattern matches the commands of GitHub Actions, Azure Pipelines and TeamCity that work anywhere in a line.
+	ciCommandPattern = pattern.New(`##(vso|teamcity)?\[`)
+	// leadingCICommandPattern matches the other commands of GitHub Actions, such as ::error::. It matches no IPv6
+	// address, because the name of each command has a character that is not a hexadecimal digit.
+	leadingCICommandPattern = pattern.New(`(?i)^( *):(:[a-f]*[g-z-])`)
+)
+
+// DisarmCICommands puts a backslash into each command of a CI system in a line of printable text.
+func DisarmCICommands(line string) string {
+	if strings.Contains(line, "##") {
+		line = ciCommandPattern().ReplaceAllString(line, `##$1\[`)
+	}
+	if strings.Contains(line, "::") {
+		line = leadingCICommandPattern().ReplaceAllString(line, `$1:\$2`)
+	}
+	return line
+}
+
 // EscapeJSON escapes the control and direction characters that package json leaves in strings, because a terminal
-// would obey them. The result decodes to the same value.
+// would obey them. It also escapes the commands of CI systems. The result decodes to the same value.
 func EscapeJSON(encoded []byte) []byte {
 	escaped := make([]byte, 0, len(encoded))
 	for _, r := range string(encoded) {
@@ -31,5 +52,5 @@ func EscapeJSON(encoded []byte) []byte {
 			escaped = utf8.AppendRune(escaped, r)
 		}
 	}
-	return escaped
+	return ciCommandPattern().ReplaceAll(escaped, []byte(`#\u0023$1[`))
 }

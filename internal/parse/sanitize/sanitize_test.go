@@ -27,7 +27,15 @@ func TestJSONHasNoControlOrDirectionCharacters(t *testing.T) {
 	}
 }
 
+func TestJSONHasNoCommandOfACISystem(t *testing.T) {
+	const want = `"#\u0023vso[a] ##\u0023[b] #\u0023teamcity[c] ## d"`
+	if got := EscapeJSON([]byte(`"##vso[a] ###[b] ##teamcity[c] ## d"`)); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func FuzzEscapedJSONKeepsItsValue(f *testing.F) {
+	f.Add(`\##vso[##[`)
 	f.Add("\\\u202e\"\x7f\n😀")
 	f.Fuzz(func(t *testing.T, text string) {
 		text = strings.ToValidUTF8(text, "")

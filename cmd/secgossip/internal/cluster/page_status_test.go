@@ -23,10 +23,10 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 	}{
 		"nothing":      {nil, session.ExitDone, "\nAll is well.\n"},
 		"another host": {[]*secgossipv1.Problem{full}, session.ExitFailed, "\nWARNING: b: files cannot be written.\n  hint: b suggests: free disk space\n"},
-		"silence":      {[]*secgossipv1.Problem{silent}, session.ExitSilent, "\nWARNING: no answer from d.\n  hint: look there\n"},
+		"silence":      {[]*secgossipv1.Problem{silent}, session.ExitSilent, "\nWARNING: no answer from d.\n  hint: a suggests: look there\n"},
 		"both":         {[]*secgossipv1.Problem{silent, full}, session.ExitFailed, "\n  hint: b suggests: free disk space\n"},
-		"advice":       {[]*secgossipv1.Problem{advice}, session.ExitDone, "\nTO DO: the root is on this host.\n  hint: export it\n"},
-		"an old agent": {cluster.ProblemsOfOldAgent(cluster.HealthyAnswers(now)), session.ExitDone, "\n  hint: upgrade secgossip on that host and restart the agent\n"},
+		"advice":       {[]*secgossipv1.Problem{advice}, session.ExitDone, "\nTO DO: the root is on this host.\n  hint: a suggests: export it\n"},
+		"an old agent": {cluster.ProblemsOfOldAgent(cluster.HealthyAnswers(now)), session.ExitDone, "\n  hint: a suggests: upgrade secgossip on that host and restart the agent\n"},
 	} {
 		answers := cluster.HealthyAnswers(now)
 		answers.Problems = test.problems
@@ -69,9 +69,9 @@ func TestStatusListsFeaturesThatWaitForUpgrades(t *testing.T) {
 	}{
 		{nil, "\nAll is well.\n"},
 		{new(secgossipv1.InfoSection), "\nAll is well.\n"},
-		{&secgossipv1.InfoSection{Values: map[string]string{what: next}}, "\nAll is well.\n\nNote: " + what + ".\n  hint: " + next + "\n"},
+		{&secgossipv1.InfoSection{Values: map[string]string{what: next}}, "\nAll is well.\n\nNote: " + what + ".\n  hint: a suggests: " + next + "\n"},
 		{&secgossipv1.InfoSection{Values: map[string]string{what: next, what + "y": next, "z": "wait"}},
-			"\nAll is well.\n\nNote: " + what + ".\nNote: " + what + "y.\n  hint: " + next + "\n\nNote: z.\n  hint: wait\n"},
+			"\nAll is well.\n\nNote: " + what + ".\nNote: " + what + "y.\n  hint: a suggests: " + next + "\n\nNote: z.\n  hint: a suggests: wait\n"},
 	} {
 		answers.Info.Sections["held_back"] = test.section
 		view := cluster.HealthOf(answers, time.Now())

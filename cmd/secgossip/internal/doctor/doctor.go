@@ -45,7 +45,7 @@ type Finding struct {
 	StartTime    time.Time `json:"since,omitzero"`
 	Kind         string    `json:"-"` // category of the agent, such as "handlers"
 	IsUnanswered bool      `json:"-"` // the problem is only that members do not answer
-	Authors      []string  `json:"-"` // other hosts that have written NextStep
+	Authors      []string  `json:"-"` // hosts whose agents have written NextStep
 }
 
 // FormatStep returns the next step for display. The step of another host appears as that host's suggestion.

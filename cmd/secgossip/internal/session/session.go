@@ -42,9 +42,6 @@ func Use(open func() (*Session, error), f func(s *Session) error) error {
 	return f(s)
 }
 
-// MayBeRemote reports whether the agent may run on another host.
-func (s *Session) MayBeRemote() bool { return s.Operator != nil && !s.IsLocalAgent }
-
 // IsGranted reports whether the session has a client whose token has the admin grant or a grant for one of
 // the verbs. Callers use it to avoid calls that the agent would refuse and audit.
 func (s *Session) IsGranted(verbs ...rpcauth.Verb) bool {

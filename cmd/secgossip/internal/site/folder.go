@@ -148,7 +148,7 @@ func (f File) findFlaw() string {
 	isScript := !isBinary && (f.chooseMode() == programMode || folder == folderHandlers && path.Ext(name) == ".sh")
 	switch lineEnd := bytes.IndexByte(f.Content, '\r'); {
 	case !slices.Contains(folders, folder) || name == "" || strings.ContainsAny(name, `/\`) ||
-		settings.IsIgnoredName(name) || term.SafeText(name) != name:
+		settings.IsIgnoredName(name) || !term.IsPrintable(name):
 		return "has a name that is not allowed on hosts; rename it"
 	case isGenerated(f.Name):
 		return "has a name reserved for the per-host settings that secgossip writes; remove or rename it"

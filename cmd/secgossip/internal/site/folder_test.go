@@ -121,3 +121,11 @@ func FuzzFileName(f *testing.F) {
 	f.Add("handlers/../node/a")
 	f.Fuzz(checkAcceptedName)
 }
+
+func TestFileNameMayLookLikeACommandOfACISystem(t *testing.T) {
+	root := t.TempDir()
+	writeFiles(t, root, "handlers/::notes ##[1]", script)
+	if _, _, err := ReadFolder(root); err != nil {
+		t.Error(err)
+	}
+}

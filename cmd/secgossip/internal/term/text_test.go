@@ -1,8 +1,11 @@
 package term
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestUnprintableTextFromTheNetworkIsEscaped(t *testing.T) {
@@ -35,6 +38,42 @@ func TestPayloadsAreShownOnOneLine(t *testing.T) {
 	} {
 		if got := PayloadText([]byte(payload)); got != want {
 			t.Errorf("%q: got %s, want %s", payload, got, want)
+		}
+	}
+}
+
+func TestTextIsNoCommandOfACISystem(t *testing.T) {
+	for text, want := range map[string]string{
+		"a ##vso[task.complete] ###[error] ##teamcity[x]": `a ##vso\[task.complete] ###\[error] ##teamcity\[x]`,
+		"\t##vso[a]":       `"\t##vso\[a]"`,
+		"::error::a":       `:\:error::a`,
+		"  ::ADD-mask::a":  `  :\:ADD-mask::a`,
+		"::debug::a":       `:\:debug::a`,
+		"::1":              "::1",
+		"::add":            "::add",
+		"::ffff:192.0.2.1": "::ffff:192.0.2.1",
+		"fe80::1%eth0":     "fe80::1%eth0",
+		"std::vector ## a": "std::vector ## a",
+	} {
+		if got := SafeText(text); got != want || SafeText(got) != got {
+			t.Errorf("%q: got %q, and then %q; want %q", text, got, SafeText(got), want)
+		}
+	}
+	if got, want := PayloadText([]byte("##[error]")), `##\[error]`; got != want {
+		t.Errorf("a printable payload: got %q, want %q", got, want)
+	}
+}
+
+func TestPrintedCommandKeepsItsValue(t *testing.T) {
+	bash, err := exec.LookPath("bash")
+	if err != nil {
+		missing.Skipf(t, "%v", err)
+	}
+	for _, value := range []string{"v1", "##vso[a]", "###[a] '##[", "\n##teamcity[a]", "::error::a"} {
+		printed := SafeLines(CommandWithText(value, "set"))
+		got, err := exec.Command(bash, "-c", `secgossip() { printf %s "$2"; }; `+printed).Output()
+		if err != nil || string(got) != value {
+			t.Errorf("%s passes %q (%v), want %q", printed, got, err, value)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func (view *recoveryView) addCancellation(cancelled cancelledView, rootFile stri
 	cancelled.Command = fmt.Sprintf("secgossip %s %s %s",
 		cancelled.Verb, cancelled.Kind, term.QuoteName(cancelled.Name))
 	// The attacker may have chosen the reason, so include it only if it needs no escaping.
-	isPlain := term.SafeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
+	isPlain := term.IsPrintable(cancelled.Reason) && !strings.Contains(cancelled.Reason, "`")
 	if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {
 		cancelled.Command += " --reason " + shell.Quote(cancelled.Reason)
 	}
