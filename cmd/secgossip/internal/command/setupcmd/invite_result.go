@@ -75,8 +75,8 @@ func printInvitations(ctx context.Context, e *cli.Env, order invitationOrder, na
 		fmt.Fprint(w, lines.String()) // one write, so that `enroll` never reads only the first of several invitations
 		if addr := firstIfAllPrivate(views[0].addresses); addr.IsValid() {
 			fmt.Fprintf(e.Stderr, "The invitation points to %s, which other networks cannot reach. "+
-				"To enroll from another network, first set `advertise` in this keeper's config.yaml to its public "+
-				"address, and restart its agent.\n",
+				"To enroll from another network, first set `advertise` in this keeper's config.yaml to both its "+
+				"public and its private address, in that order, and restart its agent.\n",
 				addr)
 		}
 		printInvitationUsage(e, views[0])
