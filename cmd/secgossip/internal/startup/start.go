@@ -195,8 +195,9 @@ func StartCommand(home homedir.Home) string {
 	return fmt.Sprintf("secgossip --home %s agent", shell.Quote(string(home)))
 }
 
-// DescribeManualStart returns the advice for a host that has no service to start its agent.
+// DescribeManualStart returns the advice for a host that has no service to start its agent. The command
+// comes from that host, so it appears as a suggestion.
 func DescribeManualStart(node pki.Name, result via.Result) string {
-	return fmt.Sprintf("%s is set up, but has no systemd service. Start or restart the agent on that host:\n  %s",
-		node, term.SafeText(result.StartCommand))
+	return fmt.Sprintf("%s is set up, but has no systemd service. Start or restart the agent on that host.\n"+
+		"%[1]s suggests this command:\n  %s", node, term.SafeText(result.StartCommand))
 }
