@@ -66,12 +66,17 @@ func (r *Remote) newUnconfirmedError(failures []string) error {
 
 // findKeepers returns the addresses at which the keepers on the list may answer. The host of --via comes last. The
 // laptop's agents may be older than the keepers, so the result includes the addresses from the records.
+//
+// Threat K31: the records can give any host the role of a keeper, but only the root key certifies an issuing key.
 func (r *Remote) findKeepers(plan *Plan, known []homedir.Agent) []homedir.Agent {
 	var others, own []homedir.Agent
 	for _, name := range plan.listKeepers() {
+		if plan.HasKeeper && !plan.keepsIssuer(name) {
+			continue
+		}
 		found := slices.DeleteFunc(slices.Clone(known), func(a homedir.Agent) bool { return a.Node != name })
 		if name == string(plan.Node) {
-			own = append(found, cmp.Or(r.Start.Agent, r.Laptop.GuessAgent()))
+			own = append(found, homedir.Agent{Node: name, Addr: cmp.Or(r.Start.Agent.Addr, r.Laptop.GuessAgentAddr())})
 			continue
 		}
 		if host, ok := plan.HostOf(pki.Name(name)); ok {

@@ -165,6 +165,13 @@ func (p *Plan) isStaying(name string) bool {
 	return slices.ContainsFunc(p.Stay, func(node homedir.RecoveryIdentity) bool { return string(node.Name) == name })
 }
 
+// keepsIssuer reports whether an issuing key with this name stays valid under the list.
+func (p *Plan) keepsIssuer(name string) bool {
+	return slices.ContainsFunc(p.Lines, func(line rootplan.Line) bool {
+		return line.Action == rootplan.Stays && line.Kind == "issuer" && line.Name == name
+	})
+}
+
 // listKeepers returns the names of the nodes that are keepers under the list.
 func (p *Plan) listKeepers() []string {
 	return lists.NamesWhere(p.Stay, func(node homedir.RecoveryIdentity) (string, bool) {

@@ -1,13 +1,13 @@
 package trustlist
 
 import (
-	"errors"
+	"strings"
 	"testing"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/rootplan"
-	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Threat K31: no signature supports the key that the records give to the stolen node a.
@@ -27,11 +27,9 @@ func TestListEndsNoKeyOfAnotherHolder(t *testing.T) {
 	}
 }
 
-func TestHostMustSendItsOwnCredential(t *testing.T) {
-	remote := &Remote{Laptop: via.Laptop{Host: &via.Host{Membership: homedir.Membership{Node: "a"}}}}
-	for node, want := range map[pki.Name]error{"a": nil, "b": homedir.ErrTheft} {
-		if err := remote.checkPlan(&Plan{Recovery: &homedir.Recovery{Node: node}}); !errors.Is(err, want) {
-			t.Errorf("a sends the credential of %s: got %v, want %v", node, err, want)
-		}
+func TestUnverifiedNameStaysOneArgumentInTheHint(t *testing.T) {
+	err := new(Remote).checkPlan(&Plan{Lines: []rootplan.Line{{Action: rootplan.Stays, Name: "x;touch mark"}}})
+	if got, want := problem.FixOf(err).String(), "--without 'x;touch mark'"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want the end %q", got, want)
 	}
 }

@@ -4,10 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
+	"sync"
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
@@ -33,13 +32,16 @@ type sudoDialog struct {
 	prompter *prompt.Prompter
 
 	isOver      atomic.Bool // set after the greeting, when sudo has finished
+	questionMu  sync.Mutex  // held while the user is asked for a password
 	answerCount int
 	err         error // why the dialog has ended ssh; read it after Close
 }
 
 func (d *sudoDialog) Write(text []byte) (int, error) {
-	output := escapingWriter{d.prompter.Stderr}
+	output := d.host.output
 	match := sudoPromptPattern().FindSubmatchIndex(text)
+	d.questionMu.Lock()
+	defer d.questionMu.Unlock()
 	switch {
 	case d.err != nil:
 		return len(text), nil
@@ -49,10 +51,20 @@ func (d *sudoDialog) Write(text []byte) (int, error) {
 	if _, err := output.Write(text[:match[0]]); err != nil {
 		return 0, err
 	}
+	output.finishLine(true)
 	if d.err = d.sendPassword(term.SafeText(string(text[match[2]:match[3]]))); d.err != nil {
 		d.host.endSSH()
 	}
 	return len(text), nil
+}
+
+// finish ends the dialog after the greeting. It waits for the answer to an open question, which would otherwise read
+// the input for the next prompt.
+func (d *sudoDialog) finish() {
+	d.isOver.Store(true)
+	d.questionMu.Lock()
+	defer d.questionMu.Unlock()
+	d.host.output.finishLine(false)
 }
 
 // sendPassword asks for the password of a user, and sends it. It returns an error after maxSudoAnswers calls.
@@ -65,13 +77,16 @@ func (d *sudoDialog) sendPassword(user string) error {
 		return problem.New(fmt.Errorf("sudo on %s requires a password for %s", d.name, user),
 			"nothing was changed on {}; omit --parallel, or allow sudo without a password", d.name)
 	}
-	if _, isTerminal := term.TerminalOf(d.prompter.Stdin); !isTerminal {
+	terminal, isTerminal := term.TerminalOf(d.prompter.Stdin)
+	if !isTerminal {
 		return problem.New(
 			fmt.Errorf("sudo on %s requires a password for %s, but standard input is not a terminal", d.name, user),
 			"nothing was changed on {}; run the command in a terminal. "+
 				"In a script, log in as root or use passwordless sudo", d.name)
 	}
 	d.answerCount++
+	// Threat K31: earlier input may be the passphrase of the root key, and the host chooses when this prompt appears.
+	term.DiscardInput(terminal)
 	password, err := d.prompter.ReadPassword(d.ctx, fmt.Sprintf("[sudo] password for %s on %s: ", user, d.name))
 	if err != nil {
 		return fmt.Errorf("cannot read the sudo password for %s: %w", d.name, err)
@@ -84,13 +99,4 @@ func (d *sudoDialog) sendPassword(user string) error {
 	_, _ = d.host.input.Write(password)
 	_, _ = io.WriteString(d.host.input, "\n")
 	return nil
-}
-
-// escapingWriter keeps the messages of a host from controlling the terminal.
-type escapingWriter struct{ io.Writer }
-
-func (w escapingWriter) Write(text []byte) (int, error) {
-	lines := lists.Convert(strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n"), term.SafeText)
-	_, err := io.WriteString(w.Writer, strings.Join(lines, "\n"))
-	return len(text), err
 }

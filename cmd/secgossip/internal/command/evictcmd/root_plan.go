@@ -12,8 +12,10 @@ import (
 
 // showPlan prints the items that the root key will sign. Call it before the prompt for the passphrase.
 func showPlan(e *cli.Env, host *via.Host, lines []rootplan.Line) {
-	fmt.Fprintf(e.Stderr, "The root key will sign this plan. %s supplied the records, and may have omitted some. "+
-		"The dates in those records cannot be verified.\n", host.Destination)
+	fmt.Fprintf(e.Stderr, "The root key will sign this plan. %s supplied the records as host %s, "+
+		"and may have omitted some. The dates in those records cannot be verified.\n"+
+		"If that login does not belong to %[2]s, stop and specify another host with --via.\n",
+		host.Destination, host.Membership.Node)
 	header := []string{"PLAN", "KIND", "NAME", "KEY", "SIGNATURE"}
 	term.WriteTable(e.Stderr, term.TableOf(header, lines, func(line rootplan.Line) []string {
 		key, signature := "any", "NOT VERIFIED"
