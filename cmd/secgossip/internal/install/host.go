@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	_ "embed"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -23,6 +25,14 @@ const (
 	maxStepLines = 10_000
 	// maxFacts limits the memory for the facts of one step.
 	maxFacts = 32
+	// maxFactsSize limits the bytes in the facts of one step. It holds the member list of the largest cluster.
+	maxFactsSize = 16 << 20
+	// maxFactItems limits the commas in the facts of one step, because an empty list entry needs more memory than text.
+	maxFactItems = 1 << 19
+	// maxNotes limits the notes of one installation.
+	maxNotes = 20
+	// maxText limits the characters in a note, or in a line of an error.
+	maxText = 500
 	// shownLines is the number of the host's last lines in the error of a step.
 	shownLines = 8
 	// chunkSize is the number of bytes between two reports of progress.
@@ -33,6 +43,10 @@ const (
 type Shell interface {
 	io.Writer
 	ReadLine() (string, error)
+	// Label returns the text with which the user has named the host.
+	Label() string
+	// CheckKey returns an error if the login must lead to a host with another key than this credential has.
+	CheckKey(credential []byte) error
 }
 
 // Host is a host that gets a package.
@@ -59,6 +73,7 @@ type facts struct {
 	installedHash     string
 	localHash         string // of /usr/local/bin/secgossip, if that file overrides a deb or rpm
 	identity          Identity
+	credential        []byte // empty without a node
 
 	is32Bit         bool // the programs of the system have 32 bits, although its kernel may have 64
 	isHeld          bool // by `apt-mark hold`
@@ -87,6 +102,9 @@ func (h Host) describe() (facts, error) {
 	_ = json.Unmarshal([]byte(got["version"]), &program)
 	_ = json.Unmarshal([]byte(got["info"]), &info)
 	_ = json.Unmarshal([]byte(got["members"]), &list)
+	// The parsers refuse the result of a failed decoding.
+	credential, _ := base64.StdEncoding.DecodeString(got["credential"])
+	bundle, _ := base64.StdEncoding.DecodeString(got["bundle"])
 	f := facts{
 		system: got["system"], processor: got["processor"], manager: got["manager"], form: got["form"],
 		isIncomplete: got["incomplete"] != "", version: program.Version,
@@ -94,8 +112,9 @@ func (h Host) describe() (facts, error) {
 		state: got["state"], hasJob: got["job"] != "", runningHash: got["running"], runningPath: got["path"],
 		is32Bit: got["bits"] == "32", isHeld: got["selection"] == "hold", isUnitLate: got["late-unit"] != "",
 		isUsrReadOnly: got["read-only-usr"] != "", isLocalReadOnly: got["read-only-local"] != "",
-		identity: parseIdentity(got["credential"], got["bundle"]), startObstacle: findStartObstacle(got["handlers"]),
-		runningVersion: info.Agent.Release, members: make(map[string]string),
+		identity: parseIdentity(credential, bundle), credential: credential,
+		startObstacle: findStartObstacle(got["handlers"]), runningVersion: info.Agent.Release,
+		members: make(map[string]string),
 	}
 	for _, m := range list.Members {
 		f.members[m.Name] = cmp.Or(m.State, m.Status) // an older agent reports no state
@@ -137,6 +156,7 @@ func (h Host) runStep(text, action string) (map[string]string, error) {
 
 func (h Host) readStep(action string) (map[string]string, error) {
 	got, messages := make(map[string]string), []string(nil)
+	var size, itemCount, messageCount int
 	for range maxStepLines {
 		line, err := h.Shell.ReadLine()
 		if err != nil {
@@ -145,20 +165,49 @@ func (h Host) readStep(action string) (map[string]string, error) {
 		fact, isFact := strings.CutPrefix(line, "fact ")
 		switch key, value, _ := strings.Cut(fact, " "); {
 		case !isFact:
-			message := fmt.Sprintf("%.500s", strings.TrimSpace(line))
+			message := h.Shell.Label() + " | " + term.SafeText(term.CutText(strings.TrimSpace(line), maxText))
+			messageCount++
 			messages = append(messages[max(0, len(messages)+1-shownLines):], message)
 		case key == "done":
 			return got, nil
 		case key == "failed":
-			return nil, problem.New(errors.New(strings.Join(slices.Insert(messages, 0, "cannot "+action+":"), "\n")),
-				"fix the problem and run the command again")
+			return nil, newStepError(action, messages, messageCount)
 		case key == "note":
-			h.ShowNote(fmt.Sprintf("%.500s", value))
+			h.ShowNote(term.CutText(value, maxText))
 		case key == "busy":
 			h.ShowProgress("waiting for another process to release the package manager lock", true)
 		case len(got) < maxFacts:
+			size += len(fact)
+			itemCount += strings.Count(fact, ",")
+			if size > maxFactsSize || itemCount > maxFactItems {
+				return nil, fmt.Errorf("cannot %s: the host's answer exceeds %d MiB or %d items",
+					action, maxFactsSize>>20, maxFactItems)
+			}
 			got[key] = value
 		}
 	}
 	return nil, fmt.Errorf("cannot %s: the host printed more than %d lines", action, maxStepLines)
+}
+
+// newStepError returns the error for a step that has failed. messages holds the last of the host's lineCount lines.
+func newStepError(action string, messages []string, lineCount int) error {
+	title := "cannot " + action + ":"
+	if omitted := lineCount - len(messages); omitted > 0 {
+		title += fmt.Sprintf("\n[truncated: %d earlier lines]", omitted)
+	}
+	return problem.New(errors.New(strings.Join(slices.Insert(messages, 0, title), "\n")),
+		"fix the problem and run the command again")
+}
+
+// limitNotes returns a function that passes the first maxNotes notes to show, and then marks the cut.
+func limitNotes(show func(text string)) func(text string) {
+	count := 0
+	return func(text string) {
+		count++
+		if count <= maxNotes {
+			show(text)
+		} else if count == maxNotes+1 {
+			show("[truncated: the host sent more notes]")
+		}
+	}
 }

@@ -52,6 +52,7 @@ type Result struct {
 // Install gives the host the program of its package. If an agent ran, Install waits until that program runs and meets
 // the former members. timeout extends that wait. Install continues after a failure.
 func (h Host) Install(ctx context.Context, packages Packages, timeout time.Duration) (Result, error) {
+	h.ShowNote = limitNotes(h.ShowNote)
 	if _, err := h.runStep(script, "run the script"); err != nil {
 		return Result{}, err
 	}
@@ -60,6 +61,9 @@ func (h Host) Install(ctx context.Context, packages Packages, timeout time.Durat
 		return Result{}, err
 	}
 	if err := before.checkIdentity(h.Identity); err != nil {
+		return Result{}, err
+	}
+	if err := h.Shell.CheckKey(before.credential); err != nil {
 		return Result{}, err
 	}
 	file, err := packages.choose(before)

@@ -6,10 +6,10 @@ import (
 	"compress/gzip"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -120,14 +120,39 @@ func FuzzHashProgram(f *testing.F) {
 
 // endlessShell prints one line again and again.
 type endlessShell struct {
-	io.Writer
+	replayShell
 	line string
 }
 
-func (s endlessShell) ReadLine() (string, error) { return s.line, nil }
+func (s *endlessShell) ReadLine() (string, error) { return s.line, nil }
 
 func TestHostCannotKeepAStepGoing(t *testing.T) {
-	if _, err := (Host{Shell: endlessShell{io.Discard, "fact form deb"}}).describe(); err == nil {
-		t.Error("got no error, want a limit")
+	for line, want := range map[string]string{
+		"fact form deb": "more than 10000 lines",
+		"fact members " + strings.Repeat("a", maxFactsSize/2): "exceeds 16 MiB",
+		"fact members " + strings.Repeat(",", maxFactItems/2): "exceeds 16 MiB or 524288 items",
+	} {
+		if _, err := (Host{Shell: &endlessShell{line: line}}).describe(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%.20s: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestNotesOfAHostAreLimited(t *testing.T) {
+	var notes []string
+	host := Host{Shell: &endlessShell{line: "fact note a"}, ShowNote: func(text string) { notes = append(notes, text) }}
+	_, err := host.Install(t.Context(), Packages{}, 0)
+	if len(notes) != maxNotes+1 || !strings.Contains(notes[maxNotes], "truncated") {
+		t.Errorf("got %d notes (%v), want %d and a mark", len(notes), err, maxNotes)
+	}
+}
+
+func TestEachLineOfAFailedStepHasTheLabel(t *testing.T) {
+	lines := append(slices.Repeat([]string{"secgossip: hint"}, shownLines+2), "fact failed")
+	_, err := Host{Shell: &replayShell{lines: lines}}.describe()
+	want := "cannot inspect the host:\n[truncated: 2 earlier lines]" +
+		strings.Repeat("\nweb | secgossip: hint", shownLines)
+	if fmt.Sprint(err) != want {
+		t.Errorf("got %q, want %q", err, want)
 	}
 }

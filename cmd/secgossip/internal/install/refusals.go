@@ -1,7 +1,6 @@
 package install
 
 import (
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -21,12 +20,9 @@ type Identity struct {
 	Cluster pki.ClusterID
 }
 
-// parseIdentity returns the identity in a credential and a bundle, both in base64. It does not verify them, because the
-// result only reveals a wrong login.
-func parseIdentity(credentialText, bundleText string) (id Identity) {
-	// The parsers refuse the result of a failed decoding.
-	credential, _ := base64.StdEncoding.DecodeString(credentialText)
-	bundle, _ := base64.StdEncoding.DecodeString(bundleText)
+// parseIdentity returns the identity in a credential and a bundle. It does not verify them, because the result only
+// reveals a wrong login.
+func parseIdentity(credential, bundle []byte) (id Identity) {
 	if parsed, err := pki.InspectCredential(credential); err == nil {
 		id.Node = parsed.Name
 	}

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +18,19 @@ import (
 // replayShell answers with the lines of a recording.
 type replayShell struct {
 	strings.Builder
-	lines []string
+	lines           []string
+	otherCredential string // CheckKey refuses this credential
+}
+
+var errOtherKey = errors.New("another key")
+
+func (s *replayShell) Label() string { return "web" }
+
+func (s *replayShell) CheckKey(credential []byte) error {
+	if len(credential) > 0 && string(credential) == s.otherCredential {
+		return errOtherKey
+	}
+	return nil
 }
 
 func (s *replayShell) ReadLine() (string, error) {
@@ -26,7 +39,23 @@ func (s *replayShell) ReadLine() (string, error) {
 	}
 	line := s.lines[0]
 	s.lines = s.lines[1:]
-	return "fact " + line, nil
+	return line, nil
+}
+
+// newFactShell returns a shell that answers with facts, which "|" separates.
+func newFactShell(facts string) *replayShell {
+	return &replayShell{lines: strings.Split("fact "+strings.ReplaceAll(facts, "|", "|fact "), "|")}
+}
+
+func TestMachineWithAnotherKeyGetsNoPackage(t *testing.T) {
+	for credential, isRefused := range map[string]bool{"old": true, "new": false, "": false} {
+		shell := newFactShell("done|credential " + base64.StdEncoding.EncodeToString([]byte(credential)) + "|done")
+		shell.otherCredential = "old"
+		_, err := Host{Shell: shell}.Install(t.Context(), Packages{}, 0)
+		if errors.Is(err, errOtherKey) != isRefused {
+			t.Errorf("%q: got %v, want a refusal of the key: %t", credential, err, isRefused)
+		}
+	}
 }
 
 func TestInstallMakesNoHostWorse(t *testing.T) {
@@ -60,7 +89,7 @@ func TestInstallMakesNoHostWorse(t *testing.T) {
 		{"read-only-usr yes|done", "tar", "", false},
 		{"manager deb|bits 32|done", "tar", "", false},
 	} {
-		shell := &replayShell{lines: strings.Split("done|system Linux|processor x86_64|"+c.facts+"|done", "|")}
+		shell := newFactShell("done|system Linux|processor x86_64|" + c.facts + "|done")
 		_, err := Host{Shell: shell, ShowProgress: func(string, bool) {}}.Install(t.Context(), packages, 0)
 		if hint := problem.FixOf(err).String(); !strings.Contains(hint, c.hint) || errors.Is(err, ErrPolicy) != c.isPolicy ||
 			!strings.HasSuffix(shell.String(), c.lastStep+"\n") {

@@ -13,7 +13,7 @@ func TestMistakeNamesTheFileInAFolderOfThatHost(t *testing.T) {
 	}
 	host := Host{Node: "w", Folders: []string{"all", "web"}}
 	for mistakes, want := range map[string]string{
-		"/h/config.d/a.yaml: line 1: x\nline 2: y": "web/config.d/a.yaml: line 1: x (checked on w)\nline 2: y",
+		"/h/config.d/a.yaml: line 1: x\nline 2: y": "web/config.d/a.yaml: line 1: x (checked on w)\nw | line 2: y",
 		"/h/config.d/b.yaml: line 1: x":            "on w: /h/config.d/b.yaml: line 1: x",
 		"x\nhandler \"handlers/greet\": y":         "on w: x\nall/handlers/greet: y (checked on w)",
 	} {
