@@ -48,6 +48,48 @@ var rightsRemovals = []removal{
 		new: "nil",
 	},
 	{
+		id: "K31", effect: "the host of --via may change its name",
+		file: "cmd/secgossip/internal/via/ssh.go", test: "TestHostKeepsTheNameThatItHasStated",
+		old: "h.checkStatedName(got.Membership)",
+		new: "error(nil)",
+	},
+	{
+		id: "K31", effect: "the records may have the credential of another host",
+		file: "cmd/secgossip/internal/via/records.go", test: "TestHostMustSendItsOwnCredential",
+		old: "l.checkOwnCredential(got.Records.Credential)",
+		new: "error(nil)",
+	},
+	{
+		id: "K31", effect: "a host without an issuing key may confirm a trust list",
+		file: "cmd/secgossip/internal/trustlist/confirm.go", test: "TestOnlyAKeeperOnTheListCanConfirmIt",
+		old: "plan.HasKeeper && !plan.keepsIssuer(name)",
+		new: "false",
+	},
+	{
+		id: "K31", effect: "earlier input becomes the sudo password",
+		file: "cmd/secgossip/internal/via/sudo.go", test: "TestEarlierInputIsNoSudoPassword",
+		old: "term.DiscardInput(terminal)",
+		new: "_ = terminal",
+	},
+	{
+		id: "K31", effect: "the lines of a host have no label",
+		file: "cmd/secgossip/internal/via/login.go", test: "TestEachLineOfAHostHasItsLabel",
+		old: `h.label + " | "`,
+		new: `""`,
+	},
+	{
+		id: "K31", effect: "apply serves a machine with another key",
+		file: "cmd/secgossip/internal/via/apply.go", test: "TestMachineWithAnotherKeyGetsNoFile",
+		old: "l.checkKey(described.Membership.Credential)",
+		new: "error(nil)",
+	},
+	{
+		id: "K31", effect: "install serves a machine with another key",
+		file: "cmd/secgossip/internal/install/install.go", test: "TestMachineWithAnotherKeyGetsNoPackage",
+		old: "h.Shell.CheckKey(before.credential)",
+		new: "error(nil)",
+	},
+	{
 		id: "K33", effect: "a client may use the id of another client",
 		file: "rpcauth/event_id.go", test: "TestRunOfAnotherClientDoesNotCountForAnEvent",
 		testDir: "internal/agent/runner",
