@@ -163,7 +163,7 @@ func (v *watchedValue) ApplyAnswers(
 ) {
 	v.id, v.Value = stored.GetId(), activity.Value{
 		Name: v.Name, Text: term.InputText(stored.GetText()), Client: term.SafeText(stored.GetPrincipal()),
-		Time: TimeOf(stored.GetTime()), IsRevoked: stored.GetRevoked(),
+		Time: TimeOf(stored.GetTime()), IsRevoked: stored.GetRevoked(), RawText: string(stored.GetText()),
 	}
 	earlier := v.answers
 	v.answers = make(progressByHost)

@@ -18,7 +18,7 @@ import (
 const maxPageRuns = 10_000
 
 // BrowserViewOf converts the state of a watcher to the data of the browser page.
-func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
+func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui.View {
 	h := current.Health
 	view := ui.View{
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
@@ -43,6 +43,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 		view.ChangesNote = "events are missing: " + current.MissingEventsReason
 	}
 	ui.PlaceHosts(view.Hosts)
+	view.Commands = buildCommands(view.Values, format)
 	for i, p := range slices.Concat(h.Warnings, h.Advice) {
 		if p.IsUnanswered && len(p.Nodes) == 0 {
 			p.Nodes = h.SilentNodes
@@ -50,8 +51,9 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool) ui.View {
 		if len(p.Nodes) == 0 && (p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code) {
 			p.Nodes = []string{h.Node} // the view of the host has the output
 		}
+		next, rollback := formatNextStep(p, view, format)
 		view.Problems = append(view.Problems, ui.Problem{
-			What: term.SafeText(p.Description), Next: term.SafeLines(p.FormatStep()),
+			What: term.SafeText(p.Description), Next: next, Rollback: rollback,
 			Nodes: lists.Convert(p.Nodes, term.SafeText),
 			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
 		})

@@ -55,7 +55,7 @@ func openConsole(t *testing.T) *console {
 			name := c.view.Load().Cluster
 			return []Table{
 				{Title: "Clients", Columns: []string{"Name", "Grants"}, Rows: slices.Repeat([][]string{{name, "admin"}}, 30)},
-				{Title: "Evictions"}, {Title: "Refused calls at " + name, Note: "this needs the grant `admin`"},
+				{Title: "Evictions"}, {Title: "Refused calls at " + name, Note: "this needs the grant admin"},
 			}
 		},
 		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
@@ -157,6 +157,7 @@ func rolloutView(cluster string, hosts int, isRolledBack bool) View {
 	PlaceHosts(view.Hosts)
 	view.Values = []activity.Value{{Name: "deploy", Text: "v1", Client: "ci", Time: night}}
 	view.Values[0].SetHosts(states)
+	view.Commands.Rollbacks = map[string]string{"deploy": "`secgossip set --wait deploy v1`"}
 	view.Changes = activity.Merge(reports, func(string) bool { return true })
 	return view
 }
@@ -167,6 +168,7 @@ func TestPageWorksInABrowser(t *testing.T) {
 	nameMissingGrants(c)
 	followFailureAndRollback(c)
 	offerNoReleaseOfAnEvictedClient(c)
+	formatOnlyOwnCommands(c)
 	showRefusedVersion(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
@@ -186,6 +188,18 @@ func offerNoReleaseOfAnEvictedClient(c *console) {
 		c.awaitText(".releases", "Show output")
 		c.Await("!document.body.textContent.includes('secgossip set --wait')")
 	}
+}
+
+func formatOnlyOwnCommands(c *console) {
+	const command, foreign = "secgossip --home h set --wait deploy 'a  b'", "`touch  mark`"
+	view, rollback := rolloutView("commands", 3, false), "`"+command+"`"
+	view.Commands.Rollbacks["deploy"], view.ChangesNote = rollback, "see "+foreign
+	view.Problems = []Problem{{What: foreign, Next: "run " + foreign + " or " + rollback, Rollback: rollback}}
+	c.load(view, 1280)
+	c.awaitCount("code", 2) // in the warning, and below the value
+	// Like the clipboard, innerText has the spaces that the page shows.
+	c.Await(fmt.Sprintf("[...document.querySelectorAll('code')].every(code => code.innerText === %q)", command))
+	c.Await(fmt.Sprintf("document.querySelector('.problems .soft').innerText.includes(%q)", foreign))
 }
 
 func followFailureAndRollback(c *console) {
@@ -220,7 +234,7 @@ func followFailureAndRollback(c *console) {
 	c.awaitText("tbody tr", "shopadmin")
 	c.awaitText("main", "EvictionsNone.")
 	c.awaitText("main", "Refused calls at shop")
-	c.awaitText("main code", "admin")
+	c.awaitText("main", "This needs the grant admin.")
 
 	brightness := `getComputedStyle(document.body).%s.match(/\d+/g).reduce((sum, part) => sum + Number(part), 0)`
 	difference := fmt.Sprintf(brightness+" - "+brightness, "color", "backgroundColor")

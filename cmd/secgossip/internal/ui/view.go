@@ -27,6 +27,14 @@ type View struct {
 	Key         Key         `json:"key"`
 	Authorities []Authority `json:"authorities"`
 	Log         []string    `json:"log"` // warnings of the agent, newest first
+	Commands    Commands    `json:"commands"`
+}
+
+// Commands holds the texts that the page formats as commands. They mark each command with backticks.
+type Commands struct {
+	Set       string            `json:"set"`
+	Event     string            `json:"event"`
+	Rollbacks map[string]string `json:"rollbacks"` // by the name of a value; each sets the stored text again
 }
 
 // Key describes the gossip key that the agent uses.
@@ -39,10 +47,11 @@ type Key struct {
 	Note             string    `json:"note"`        // why the other fields are missing
 }
 
-// Problem is a warning or an advice of `secgossip status`. Its texts mark commands with backticks.
+// Problem is a warning or an advice of `secgossip status`. A member may have written its texts.
 type Problem struct {
 	What     string    `json:"what"`
 	Next     string    `json:"next"`
+	Rollback string    `json:"rollback"` // the entry of Commands.Rollbacks that Next contains; may be empty
 	Nodes    []string  `json:"nodes"`
 	Since    time.Time `json:"since,omitzero"`
 	IsAdvice bool      `json:"advice"`

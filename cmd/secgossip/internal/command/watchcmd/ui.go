@@ -40,13 +40,14 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 			ctx, stop := e.UntilInterrupted(cmd.Context())
 			defer stop()
 			w, canFire := cluster.NewWatcher(s), s.IsGranted(rpcauth.FireEvent) // the agent still checks each event
+			readView := func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire, e.LocalizeHint) }
 			page := &ui.Page{
-				View: func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire) },
+				View: readView,
 				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
 					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
 				},
 				Security: func(ctx context.Context) []ui.Table {
-					return console.ReadSecurity(ctx, s, console.BrowserViewOf(w.Snapshot(), canFire).Node)
+					return console.ReadSecurity(ctx, s, readView().Node, e.LocalizeHint)
 				},
 				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
 					return performBrowserAction(ctx, s, action, input)

@@ -16,14 +16,18 @@ const nodesOfProblem = (view, problem) => (problem.nodes?.length ? problem.nodes
 
 export const problemList = problems => firstOf('problems', problems, 3, some => h('ul.problems', some.map(warningRow)));
 
+// nextStep formats only the console's own rollback as a command, because a member may have written the rest.
+const nextStep = ({next, rollback}) =>
+  rollback ? next.split(rollback).map((text, i) => [i > 0 && withCode(rollback), text]) : next;
+
 const warningRow = problem =>
   h(
     'li',
     {key: problem.what},
     h(
       'div',
-      h('p.what', withCode(problem.what)),
-      h('p.soft', problem.since && [age(problem.since), ' · '], withCode(problem.next)),
+      h('p.what', problem.what),
+      h('p.soft', problem.since && [age(problem.since), ' · '], nextStep(problem)),
     ),
     h('p.hosts', (problem.nodes ?? []).slice(0, 3).map(hostLink)),
   );

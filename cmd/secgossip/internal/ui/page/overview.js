@@ -39,7 +39,8 @@ function eventsCard(view) {
     seeAll('changes', 'All changes'),
     events.length
       ? changeList(events.slice(0, maxEvents))
-      : !view.changes_note && empty(withCode('No events in the last 24 hours. Fire one with `secgossip event NAME`.')),
+      : !view.changes_note &&
+          empty(withCode(`No events in the last 24 hours. Fire one with ${view.commands.event}.`)),
     note(view.changes_note),
   );
 }
