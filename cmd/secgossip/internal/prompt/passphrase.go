@@ -111,12 +111,27 @@ func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string)
 	return first, nil
 }
 
+// CheckCanAsk returns the error of ReadPassphrase if it could not ask on a terminal.
+func (p *Prompter) CheckCanAsk() error {
+	if p.Obstacle != nil {
+		return p.Obstacle
+	}
+	if _, ok := term.TerminalOf(p.Stdin); !ok {
+		return newNoTerminalError()
+	}
+	return nil
+}
+
+func newNoTerminalError() error {
+	return problem.New(fmt.Errorf("%w: cannot prompt for the passphrase without a terminal", session.ErrUsage),
+		"use --passphrase-file FILE, or --passphrase-file - to read from stdin")
+}
+
 // ReadPassword asks a question on the terminal, and reads the answer without echo.
 func (p *Prompter) ReadPassword(ctx context.Context, question string) ([]byte, error) {
 	fd, ok := term.TerminalOf(p.Stdin)
 	if !ok {
-		return nil, problem.New(fmt.Errorf("%w: cannot prompt for the passphrase without a terminal", session.ErrUsage),
-			"use --passphrase-file FILE, or --passphrase-file - to read from stdin")
+		return nil, newNoTerminalError()
 	}
 	before, err := xterm.GetState(fd)
 	if err != nil {

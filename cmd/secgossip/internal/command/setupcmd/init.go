@@ -37,6 +37,8 @@ type initCommand struct {
 	e             *cli.Env
 	cluster, node string
 	destination   string // --via
+	packages      string // --install
+	backup        string
 	life          time.Duration
 	passphrase    prompt.NewSource
 	agent         startup.AgentSetup
@@ -46,19 +48,31 @@ type initCommand struct {
 func NewInitCmd(e *cli.Env) *cobra.Command {
 	c := &initCommand{e: e}
 	cmd := &cobra.Command{
-		Use:   "init --cluster NAME --node NAME",
-		Short: "Create a cluster and its first keeper",
-		Example: `  # From your laptop, create a cluster with web-1 as its first keeper
+		Use:   "init {HOSTS --backup FILE | --node NAME} --cluster NAME",
+		Short: "Create a cluster from a host list, or with one host",
+		Example: `  # From your laptop, create a cluster of all hosts in site/hosts
+  secgossip init --cluster prod site/hosts --install bin/packages --backup ~/prod.backup
+
+  # From your laptop, create a cluster with web-1 as its first keeper
   secgossip init --cluster prod --node web-1 --via root@203.0.113.7
 
   # Create a cluster on this host, with a random passphrase in root.pass
   secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass`,
+		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return nil, cobra.ShellCompDirectiveDefault
+		},
 		RunE: e.WithHome(c.runInit),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&c.cluster, "cluster", "", "use `NAME` as the name of the cluster")
 	flags.StringVar(&c.node, "node", "", "use `NAME` as the name of the first host")
 	flags.StringVar(&c.destination, "via", "", "keep the root key here, and set up `HOST` as the first keeper over ssh")
+	flags.StringVar(&c.packages, "install", "", "with HOSTS, first install a package from `PACKAGES` on each host")
+	flags.StringVar(&c.backup, "backup", "", "with HOSTS, back up the root key to the new `FILE`")
 	c.agent.AddFlags(flags)
 	flags.DurationVar(&c.life, "life", homedir.NodeLife,
 		"lifetime of the host's and the operator's certificates")
@@ -67,7 +81,14 @@ func NewInitCmd(e *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func (c *initCommand) runInit(cmd *cobra.Command, _ []string, home homedir.Home) error {
+func (c *initCommand) runInit(cmd *cobra.Command, args []string, home homedir.Home) error {
+	if len(args) == 1 {
+		return initFromList(cmd, c, home, args[0])
+	}
+	if c.packages != "" || c.backup != "" {
+		return problem.New(fmt.Errorf("%w: --install and --backup require a host list", session.ErrUsage),
+			"specify a file such as site/hosts, or omit these flags")
+	}
 	req, err := c.parseFlags()
 	if err != nil {
 		return err

@@ -50,10 +50,9 @@ func NewInstallCmd(e *cli.Env) *cobra.Command {
 			if err := choice.readHosts(hostsFile); err != nil {
 				return err
 			}
-			packages, err := install.FindPackages(args[0])
+			packages, err := findPackages(args[0])
 			if err != nil {
-				return problem.New(folderError{err},
-					"specify the bin/packages folder created by `make package`, or a package file in it")
+				return err
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
@@ -62,6 +61,16 @@ func NewInstallCmd(e *cli.Env) *cobra.Command {
 	}
 	addHostFlags(e, cmd, choice, "install on")
 	return cmd
+}
+
+// findPackages calls install.FindPackages, and adds a hint to its error.
+func findPackages(path string) (install.Packages, error) {
+	packages, err := install.FindPackages(path)
+	if err != nil {
+		return packages, problem.New(folderError{err},
+			"specify the bin/packages folder created by `make package`, or a package file in it")
+	}
+	return packages, nil
 }
 
 // installView is the JSON output of `install`.
@@ -118,20 +127,24 @@ func installOnHost(
 		return install.Result{}, err
 	}
 	defer shell.Close()
+	return installInShell(ctx, e, host, install.Host{Shell: shell, Identity: identity}, packages)
+}
+
+// installInShell installs a package through the open shell of target, and shows the progress.
+func installInShell(
+	ctx context.Context, e *cli.Env, host site.Host, target install.Host, packages install.Packages,
+) (install.Result, error) {
 	progress := term.NewProgress(e.Stderr, time.Now())
 	defer progress.Erase()
 	_, isTerminal := term.TerminalOf(e.Stderr)
-	target := install.Host{
-		Shell: shell, Identity: identity,
-		ShowProgress: func(text string, isWaiting bool) {
-			if isTerminal || isWaiting {
-				progress.UpdateNode(host.Label(), text, "")
-			}
-		},
-		ShowNote: func(text string) {
-			progress.Erase()
-			e.Warn("note: {}: {}", host.Label(), term.SafeText(text))
-		},
+	target.ShowProgress = func(text string, isWaiting bool) {
+		if isTerminal || isWaiting {
+			progress.UpdateNode(host.Label(), text, "")
+		}
+	}
+	target.ShowNote = func(text string) {
+		progress.Erase()
+		e.Warn("note: {}: {}", host.Label(), term.SafeText(text))
 	}
 	result, err := target.Install(ctx, packages, e.Timeout)
 	switch {

@@ -1,0 +1,173 @@
+package setupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// listView is the JSON output of `init` with a host list.
+type listView struct {
+	Cluster   string           `json:"cluster"`
+	Home      string           `json:"home"`
+	Backup    string           `json:"backup"` // empty unless the file was written
+	Hosts     []listedHostView `json:"hosts"`
+	Remaining []string         `json:"remaining"` // commands
+}
+
+// listedHostView is the progress of one host in this run.
+type listedHostView struct {
+	Node      pki.Name `json:"node"`
+	IsKeeper  bool     `json:"keeper"`
+	HasJoined bool     `json:"joined"`
+	HasFiles  bool     `json:"applied"`
+	Error     string   `json:"error,omitempty"`
+}
+
+func (s *listSetup) printPlan() {
+	hostCount := fmt.Sprint(len(s.hosts), " hosts")
+	keepers := s.joinNames(func(h *listedHost) bool { return h.isKeeper })
+	if len(s.hosts) == 1 {
+		hostCount = "1 host"
+		s.e.Warn("the list has only one host, so nothing can join or renew its certificate while {} is down. "+
+			"To add a second keeper later, run {}",
+			keepers, problem.Here("secgossip invite NAME --role keeper --via HOST"))
+	}
+	s.e.PrintText("Creating cluster %q with %s. Keepers: %s.\n"+
+		"A keeper issues certificates, so an attacker who takes over a keeper controls the cluster.\n"+
+		"Port 7373 (TCP) must be open from here to each keeper, and port 7946 (TCP and UDP) between all hosts.\n",
+		s.cluster, hostCount, keepers)
+}
+
+// reportOutcome prints the failures and the result. firstErr is the result of createFirstKeeper. The returned error has
+// the remaining commands as its hint.
+func (s *listSetup) reportOutcome(ctx context.Context, firstErr error) error {
+	s.printFailures()
+	remaining := s.listRemainingCommands()
+	err := s.explainFailure(firstErr)
+	switch {
+	case ctx.Err() != nil:
+		err = via.ErrInterrupted
+	case err == nil:
+		s.e.PrintText("\nCreated cluster %q. Its root key is in %s.", s.cluster, s.home)
+		s.printKeyAdvice()
+		s.e.PrintText("%s", s.e.Hint("Next, list your hosts with {}, or run a handler with {}.",
+			problem.Here("secgossip members"), problem.Here("secgossip event --output NAME")))
+		return s.printResult(nil)
+	}
+	if len(remaining) == 0 { // only the last check is missing
+		remaining = []string{s.formatCommand(problem.Here("secgossip members"))}
+	}
+	s.printKeyAdvice()
+	intro := "to continue, fix any problem above and run the same command again"
+	if s.isFounded {
+		intro = "the cluster exists, so do not run init again. To finish it, fix any problem above and run"
+	}
+	// With &&, the shell reads all pasted lines before a prompt can take one of them as its answer.
+	commands := problem.Do("{}:\n{}", intro, strings.Join(remaining, " &&\n"))
+	err = problem.New(err, "{}", problem.Join("\n", session.HintOf(err), commands))
+	return errors.Join(err, s.printResult(remaining))
+}
+
+// printFailures prints the error and the hint of each host and of the backup.
+func (s *listSetup) printFailures() {
+	printFailure := func(subject string, err error) {
+		s.e.Warn("{}: {}", subject, term.SafeLines(rpc.ErrorText(err)))
+		if hint := session.HintOf(err); hint != nil {
+			s.e.Warn("{}: hint: {}", subject, term.SafeLines(s.e.LocalizeHint(hint)))
+		}
+	}
+	for _, h := range s.hosts {
+		if h.hasFailed() {
+			printFailure(string(h.Node), h.err)
+		}
+	}
+	if s.backupError != nil {
+		printFailure("backup", s.backupError)
+	}
+}
+
+// explainFailure returns the error of a run without a signal, or nil. It has the exit code of the first failed step.
+// But ExitSilent promises that all other steps are done, so any other code comes first.
+func (s *listSetup) explainFailure(firstErr error) error {
+	if session.ExitCode(firstErr) == session.ExitUnreachable {
+		first := s.hosts[0]
+		single := s.addInitFlags(problem.Here("secgossip init --cluster {1} --node {2} --via {3} --advertise ADDRESS",
+			s.cluster, first.Node, first.Login))
+		return problem.New(firstErr, "{}", problem.Join("\n", session.HintOf(firstErr), problem.Do(
+			"a host list cannot correct the address. For that, run {}, and add the other hosts with {}",
+			single, problem.Here("secgossip invite NAME --via HOST"))))
+	}
+	if firstErr != nil {
+		return firstErr
+	}
+	var facts []string
+	var codes []int
+	if s.backupError != nil {
+		facts = append(facts, "the backup was not written")
+		codes = append(codes, session.ExitCode(s.backupError))
+	}
+	if names := s.joinNames((*listedHost).hasFailed); names != "" {
+		facts = append(facts, "these hosts are not finished: "+names)
+	}
+	if len(facts) == 0 {
+		return nil
+	}
+	for _, h := range s.hosts {
+		if code := session.ExitCode(h.err); h.hasFailed() && code != session.ExitSilent {
+			codes = append(codes, code)
+		}
+	}
+	codes = append(codes, session.ExitSilent)
+	return exitError{strings.Join(facts, ", and "), codes[0]}
+}
+
+// printKeyAdvice prints how to keep the backup and the passphrase, if they exist.
+func (s *listSetup) printKeyAdvice() {
+	printAdvice := func(text string) { s.e.PrintText("%s", text) }
+	if s.e.JSON {
+		printAdvice = func(text string) { s.e.Warn("{}", text) }
+	}
+	if s.hasBackup {
+		printAdvice("Store " + term.SafeText(s.backup) + " off this machine, and separately from the passphrase.")
+	}
+	if s.home.HasRoot() && s.passphrase.FileToCreate != "" {
+		printAdvice(fmt.Sprintf("The root key's passphrase is in %s.", term.SafeText(s.passphrase.FileToCreate)))
+	}
+	if s.home.HasRoot() {
+		printAdvice(lostPassphraseText)
+	}
+}
+
+// printResult prints the progress if --json is set.
+func (s *listSetup) printResult(remaining []string) error {
+	view := listView{
+		Cluster: s.cluster, Home: string(s.home), Hosts: []listedHostView{}, Remaining: append([]string{}, remaining...),
+	}
+	if s.hasBackup {
+		view.Backup = s.backup
+	}
+	for _, h := range s.hosts {
+		host := listedHostView{Node: h.Node, IsKeeper: h.isKeeper, HasJoined: h.hasJoined, HasFiles: h.hasFiles}
+		if h.hasFailed() {
+			host.Error = rpc.ErrorText(h.err)
+		}
+		view.Hosts = append(view.Hosts, host)
+	}
+	return s.e.PrintJSON(view)
+}
+
+func (s *listSetup) joinNames(matches func(*listedHost) bool) string {
+	return strings.Join(lists.NamesWhere(s.hosts, func(h *listedHost) (string, bool) {
+		return string(h.Node), matches(h)
+	}), ", ")
+}

@@ -1,0 +1,199 @@
+package setupcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+func (s *listSetup) logIn(ctx context.Context, h *listedHost, f func(context.Context, via.Laptop) error) error {
+	return s.e.WithLogin(ctx, via.Login{Destination: h.Login}, f)
+}
+
+func (s *listSetup) prepareHost(ctx context.Context, h *listedHost) error {
+	if err := s.site.PrepareHost(ctx, s.e, h.Host); err != nil {
+		return err
+	}
+	if s.packages == "" { // an installation has printed a line
+		s.e.PrintText("%s: ready", h.Node)
+	}
+	return nil
+}
+
+// resumeFirstKeeper calls startFirstKeeper if an earlier run has given that host its keys.
+func (s *listSetup) resumeFirstKeeper(ctx context.Context) error {
+	founding := s.home.ReadFounding()
+	if founding.Node == "" {
+		return nil
+	}
+	hasKeys := founding.HasKeeper
+	err := s.logIn(ctx, s.hosts[0], func(ctx context.Context, laptop via.Laptop) error {
+		hasKeys = hasKeys || laptop.IsMember(founding.Node) // the earlier run may have missed the host's answer
+		if !hasKeys {
+			return nil
+		}
+		if err := s.startFirstKeeper(ctx, laptop); err != nil {
+			return err
+		}
+		return s.site.CheckProgram(laptop, s.hosts[0].Host)
+	})
+	if !hasKeys {
+		return nil // the visit reports a failed login together with the other hosts
+	}
+	return err
+}
+
+// startFirstKeeper takes the steps of `init --via`, except for the last. It refuses a cluster that is already in use.
+func (s *listSetup) startFirstKeeper(ctx context.Context, laptop via.Laptop) error {
+	setup := via.Setup{Node: s.request.Node, IsKeeper: true, Life: s.life, PublicIP: laptop.PublicIP()}
+	result, err := laptop.FoundCluster(ctx, s.request, setup, s.rootPassphrase.Read, s.rootPassphrase.Read)
+	if err != nil {
+		return err
+	}
+	result.HasJoined = true // a first keeper has no host to join, and checkClusterIsNew refuses any absent member
+	if err := s.checkAgent(ctx, laptop, setup, result); err != nil {
+		return err
+	}
+	if err := s.checkClusterIsNew(ctx); err != nil {
+		return err
+	}
+	s.recordJoin(s.hosts[0])
+	return nil
+}
+
+// checkClusterIsNew returns errWorkingCluster if the first keeper lists another member or a revocation. The user may
+// have continued an unfinished cluster with the single commands.
+func (s *listSetup) checkClusterIsNew(ctx context.Context) error {
+	var members *secgossipv1.ListMembersResponse
+	var revoked *secgossipv1.ListRevocationsResponse
+	if err := s.e.CallAgent(ctx, func(ctx context.Context, agent *session.Session) (err error) {
+		if members, err = agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err != nil {
+			return err
+		}
+		revoked, err = agent.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
+		return err
+	}); err != nil {
+		return err
+	}
+	isOther := func(m *secgossipv1.Member) bool { return m.GetName() != string(s.request.Node) }
+	switch {
+	case len(revoked.GetRevocations()) > 0, revoked.GetTrustList() != nil:
+		return s.newWorkingClusterError(fmt.Sprintf("%s already lists a revocation", s.request.Node))
+	case slices.ContainsFunc(members.GetMembers(), isOther):
+		return s.newWorkingClusterError(fmt.Sprintf("%s already lists other hosts", s.request.Node))
+	}
+	return nil
+}
+
+// inviteHost takes the steps of `invite --via`.
+func (s *listSetup) inviteHost(ctx context.Context, h *listedHost) error {
+	setup := via.Setup{Node: h.Node, IsKeeper: h.isKeeper, Life: s.inviteLife()}
+	order := invitationOrder{Invitation: rpcauth.Invitation{Kind: pki.KindNode, Life: setup.Life}, valid: enroll.Life}
+	useRoot := func(f func(*pki.Authority) error) error { return s.home.Root().Use(s.rootPassphrase.Read, f) }
+	return s.logIn(ctx, h, func(ctx context.Context, laptop via.Laptop) error {
+		result, err := addHost(ctx, s.e, laptop, setup, order, useRoot)
+		if err != nil {
+			return err
+		}
+		if err := s.checkAgent(ctx, laptop, setup, result); err != nil {
+			return err
+		}
+		s.recordJoin(h)
+		return nil
+	})
+}
+
+// checkAgent is like checkHost, but also returns an error if the user would have to start the agent.
+func (s *listSetup) checkAgent(ctx context.Context, laptop via.Laptop, setup via.Setup, result via.Result) error {
+	if result.StartCommand != "" {
+		return problem.New(fmt.Errorf("%s is set up, but has no systemd service", setup.Node),
+			"install the package with {}", problem.Here("secgossip install PACKAGES --via {1}", laptop.Destination))
+	}
+	return checkHost(ctx, s.e, laptop, setup, result)
+}
+
+func (s *listSetup) recordJoin(h *listedHost) {
+	h.hasJoined = true
+	s.e.RecordChange("cluster %s was created in %s", s.cluster, s.home)
+	if h.isKeeper {
+		s.e.PrintText("%s: joined as a keeper", h.Node)
+		return
+	}
+	s.e.PrintText("%s: joined", h.Node)
+}
+
+// writeBackup takes the steps of `backup`.
+func (s *listSetup) writeBackup() error {
+	passphrase, err := s.rootPassphrase.Read()
+	if err != nil {
+		return err
+	}
+	defer clear(passphrase)
+	sealed, err := s.home.Backup(homedir.BackupOptions{Passphrase: passphrase, WorkFactor: s.e.WorkFactor}, time.Now())
+	if err != nil {
+		return err
+	}
+	if err := homedir.WriteBackup(s.backup, sealed); err != nil {
+		return err
+	}
+	s.e.PrintText("Backed up the root key to %s.", term.SafeText(s.backup))
+	return nil
+}
+
+func (s *listSetup) applyFiles(ctx context.Context, h *listedHost) error {
+	err := s.site.ApplyFiles(ctx, s.e, h.Host)
+	h.hasFiles = err == nil
+	return err
+}
+
+// confirmHosts waits until a keeper lists each finished host as alive. Otherwise, that host must join again.
+func (s *listSetup) confirmHosts(ctx context.Context) {
+	var alive []string
+	isMissing := func(h *listedHost) bool { return h.hasFiles && !slices.Contains(alive, string(h.Node)) }
+	err := s.e.CallWith(ctx, s.e.ConnectToAnyAgent, func(ctx context.Context, agent *session.Session) error {
+		for deadline := time.Now().Add(cluster.GossipWait); ; {
+			listed, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+			if err != nil {
+				return err
+			}
+			alive = listAliveNames(listed.GetMembers())
+			isOver := !slices.ContainsFunc(s.hosts, isMissing) || time.Now().After(deadline)
+			if isOver || !retry.Sleep(ctx, cluster.WaitPollInterval) {
+				return nil
+			}
+		}
+	})
+	if err == nil {
+		err = problem.New(fmt.Errorf("the keeper does not list this host as alive%.0w", session.ErrNotReached),
+			"to see why, run {} on that host", problem.OnOther("secgossip doctor"))
+	}
+	for _, h := range s.hosts {
+		if isMissing(h) && ctx.Err() == nil {
+			h.hasJoined = false
+			h.err = err
+		}
+	}
+}
+
+func listAliveNames(members []*secgossipv1.Member) (names []string) {
+	for _, m := range members {
+		if m.GetState() == string(secgossip.StatusAlive) {
+			names = append(names, m.GetName())
+		}
+	}
+	return names
+}

@@ -1,0 +1,121 @@
+package manual
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const initList = "secgossip init --cluster prod site/hosts --backup prod.backup --create-passphrase-file pass"
+
+// listHosts writes the laptop's host list. Each line is a name and a login.
+func (h hosts) listHosts(lines ...string) {
+	h["laptop"].MustRun("sh", "-c", "cd; cp -r examples/site .")
+	h["laptop"].Write("root/site/hosts", strings.Join(lines, " all\n")+" all\n", 0o644)
+}
+
+// closePort rejects the packets that match, and returns a function that accepts them again.
+func (h hosts) closePort(name, match string) (open func()) {
+	h[name].MustRun("nft", "table ip closed { chain in { type filter hook input priority 0; "+match+" reject; }; }")
+	return func() { h[name].MustRun("nft", "delete table ip closed") }
+}
+
+// findRemaining returns the commands at the end of an output, and compares them with want.
+func findRemaining(t *testing.T, output string, want ...string) (script string) {
+	t.Helper()
+	var got []string
+	command := regexp.MustCompile(`(?m)^  secgossip --home \S+/laptop (.*?)( &&)?$`)
+	for _, line := range command.FindAllStringSubmatch(output, -1) {
+		got = append(got, line[1])
+		script += line[0] + "\n"
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("got the remaining commands %q, want %q", got, want)
+	}
+	return strings.TrimSpace(script)
+}
+
+func TestHostListLeavesTheCommandsThatFinishTheCluster(t *testing.T) {
+	h := newHostsWithSSH(t)
+	const web1, web2, web3 = "web-1 root@203.0.113.7", "web-2 root@198.51.100.9", "web-3 deploy@192.0.2.33"
+	sameLine := strings.TrimPrefix(initList, "secgossip ")
+
+	// All unfit hosts are reported before a key exists.
+	h.onLaptop(0, "secgossip --home other init --cluster other --node x --create-passphrase-file pass "+
+		"--via root@198.51.100.77")
+	h["web-2"].MustRun("mv", "/etc/systemd/system/secgossip.service", "/etc")
+	h["web-3"].MustRun("mv", "/run/systemd/system", "/run/systemd/moved")
+	h.listHosts(web1, web2, web3, "web-4 root@198.51.100.77", "web-5 deploy@203.0.113.7")
+	findRemaining(t, h.onLaptop(1, initList,
+		"web-2: the secgossip service is not installed", "web-3: .* does not run systemd",
+		"web-4: .* already belongs to a cluster", "web-5: .* is the same machine as web-1"), sameLine)
+	h.onLaptop(0, "test ! -e laptop/ca && test ! -e prod.backup")
+	h["web-2"].MustRun("mv", "/etc/secgossip.service", "/etc/systemd/system")
+	h["web-3"].MustRun("mv", "/run/systemd/moved", "/run/systemd/system")
+
+	h.listHosts(web1, web2, web3)
+	open := h.closePort("web-1", "tcp dport 7373")
+	again := findRemaining(t, h.onLaptop(3, initList, "--via root@203.0.113.7 --advertise ADDRESS"), sameLine)
+	open()
+
+	open = h.closePort("web-2", "tcp dport 7373")
+	rest := findRemaining(t, h.onLaptop(3, again, "Backed up", "web-3: applied"),
+		"invite web-2 --role keeper --via root@198.51.100.9 --passphrase-file pass",
+		"apply site/hosts --node web-2",
+		"backup prod-2.backup --passphrase-file pass")
+	open()
+	h.onLaptop(0, rest)
+	h.onLaptop(0, "secgossip apply site/hosts --check")
+	h.onLaptop(0, "secgossip pki list", `web-2 +keeper +89 days`, `web-3 +29 days`)
+	h.onLaptop(0, "secgossip --home restored restore prod.backup --passphrase-file pass && test ! -e restored/founding")
+	h.onLaptop(1, initList, "already contains a cluster", "invite NAME --via HOST")
+}
+
+// beforeLogin makes the laptop's ssh run a script before the login with this number to an address. Each host gets two
+// logins for its visit, one to join, and one for its files.
+func (h hosts) beforeLogin(number, address, script string) {
+	h["laptop"].Write("usr/local/bin/ssh", "#!/bin/sh\ncase $* in -G*) ;; *@"+address+"*)\n"+
+		"echo >> ~/logins; [ $(wc -l < ~/logins) = "+number+" ] && "+script+" ;;\nesac\nexec /usr/bin/ssh \"$@\"\n", 0o755)
+}
+
+func TestInterruptedHostListLeavesTheBackupToDo(t *testing.T) {
+	h := newHostsWithSSH(t)
+	h.listHosts("web-1 root@203.0.113.7", "web-2 root@198.51.100.9", "web-3 root@192.0.2.33")
+	h.beforeLogin("3", addresses["web-2"], "kill -INT $PPID")
+	h.onLaptop(0, findRemaining(t, h.onLaptop(1, initList+" --life 10d", "error: interrupted"),
+		"invite web-2 --role keeper --via root@198.51.100.9 --life 240h0m0s --passphrase-file pass",
+		"backup prod.backup --passphrase-file pass",
+		"invite web-3 --via root@192.0.2.33 --life 240h0m0s",
+		"apply site/hosts"))
+}
+
+func TestHostListFailsIfAHostStopsAfterItsSteps(t *testing.T) {
+	h := newHostsWithSSH(t)
+	h.listHosts("web-1 root@203.0.113.7", "web-2 root@198.51.100.9", "web-3 root@192.0.2.33", "web-4 root@198.51.100.77")
+	h.beforeLogin("4", addresses["web-4"], "/usr/bin/ssh -n root@192.0.2.33 systemctl stop secgossip")
+	out := h.onLaptop(5, initList, "web-3: the keeper does not list this host as alive", "web-4: applied")
+	h.onLaptop(0, findRemaining(t, out, "invite web-3 --via root@192.0.2.33"), "web-3: joined, 4 members")
+}
+
+func TestHostListNeverContinuesAWorkingCluster(t *testing.T) {
+	h := newHostsWithSSH(t)
+	h.listHosts("web-1 root@203.0.113.7", "web-2 root@198.51.100.9")
+	open := h.closePort("web-1", "tcp dport 7373")
+	h.onLaptop(3, initList)
+	open()
+
+	// The user continues with the single commands, so the first keeper still counts as unfinished.
+	h.onLaptop(0, "secgossip invite web-2 --via root@198.51.100.9")
+	expectRefusal := func(reason string) {
+		h["web-2"].MustRun("truncate", "--size=0", "/var/log/ssh-input")
+		findRemaining(t, h.onLaptop(1, initList, reason, "invite NAME --via HOST"))
+		if input := h["web-2"].MustRun("cat", "/var/log/ssh-input"); input != "" {
+			t.Errorf("web-2 received %q, want no login", input)
+		}
+	}
+	expectRefusal("web-1 already lists other hosts")
+	h.onLaptop(0, "secgossip evict web-2")
+	loseDisk(h["web-2"])
+	expectRefusal("web-1 already lists a revocation")
+}
