@@ -76,7 +76,8 @@ func TestHostListLeavesTheCommandsThatFinishTheCluster(t *testing.T) {
 // logins for its visit, one to join, and one for its files.
 func (h hosts) beforeLogin(number, address, script string) {
 	h["laptop"].Write("usr/local/bin/ssh", "#!/bin/sh\ncase $* in -G*) ;; *@"+address+"*)\n"+
-		"echo >> ~/logins; [ $(wc -l < ~/logins) = "+number+" ] && "+script+" ;;\nesac\nexec /usr/bin/ssh \"$@\"\n", 0o755)
+		"echo >> ~/logins; [ $(wc -l < ~/logins) = "+number+" ] && "+script+" ;;\nesac\n"+
+		"exec /usr/bin/ssh \"$@\"\n", 0o755)
 }
 
 func TestInterruptedHostListLeavesTheBackupToDo(t *testing.T) {

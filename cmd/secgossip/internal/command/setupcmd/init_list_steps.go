@@ -8,6 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/sshcmd"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
@@ -21,7 +22,7 @@ import (
 )
 
 func (s *listSetup) logIn(ctx context.Context, h *listedHost, f func(context.Context, via.Laptop) error) error {
-	return s.e.WithLogin(ctx, via.Login{Destination: h.Login}, f)
+	return s.e.WithLogin(ctx, sshcmd.LoginOf(h.Host), f)
 }
 
 func (s *listSetup) prepareHost(ctx context.Context, h *listedHost) error {

@@ -42,6 +42,11 @@ func ReadNewSite(path string) (*NewSite, error) {
 // Hosts returns the lines that have a login, in their order. The result is never empty.
 func (s *NewSite) Hosts() []site.Host { return s.choice.hosts }
 
+// LoginOf returns the login for a line of a new cluster's list.
+func LoginOf(host site.Host) via.Login {
+	return via.Login{Destination: host.Login, Label: host.Label()}
+}
+
 // ReadFiles reads and checks the folders of all hosts. It also finds the packages, unless packagesPath is empty.
 func (s *NewSite) ReadFiles(e *cli.Env, packagesPath string) (err error) {
 	if s.contents, err = s.choice.loadFolders(e, ""); err != nil {
@@ -58,7 +63,7 @@ func (s *NewSite) ReadFiles(e *cli.Env, packagesPath string) (err error) {
 // PrepareHost installs the package, if any, and returns an error unless the host can join a new cluster. It changes
 // nothing on a host that has an identity or has no systemd.
 func (s *NewSite) PrepareHost(ctx context.Context, e *cli.Env, host site.Host) error {
-	login := via.Login{Destination: host.Login}
+	login := LoginOf(host)
 	machine, err := via.Inspect(ctx, login, &e.Prompter)
 	if err != nil {
 		return err
@@ -120,7 +125,7 @@ func (s *NewSite) CheckProgram(laptop via.Laptop, host site.Host) error {
 
 // ApplyFiles copies the files of a host that has joined. Unlike `apply`, it does not list the new files.
 func (s *NewSite) ApplyFiles(ctx context.Context, e *cli.Env, host site.Host) error {
-	_, got, err := applyOnHost(ctx, e, host, via.Login{Destination: host.Login}, s.contents, site.Order{})
+	_, got, err := applyOnHost(ctx, e, host, LoginOf(host), s.contents, site.Order{})
 	if errors.Is(err, via.ErrNoLogin) {
 		return fmt.Errorf("%w%.0w", err, session.ErrNotReached) // the exit code of `apply` for a skipped host
 	}
