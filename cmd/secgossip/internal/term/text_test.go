@@ -77,3 +77,16 @@ func TestPrintedCommandKeepsItsValue(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputLosesItsColors(t *testing.T) {
+	for output, want := range map[string]string{
+		"\x1b[0;32m✓ café\x1b[0m":       "✓ café",
+		"\x1b[1mbold\x1b(B\x1b[m":       "bold",
+		"\x1b[31m\x1b[Khit\x1b[m\x1b[K": "hit",
+		"\x1b[\x1b[0m2J":                `"\x1b[2J"`, // the removal must not form a working sequence
+	} {
+		if got := OutputText(output); got != want {
+			t.Errorf("%q: got %q, want %q", output, got, want)
+		}
+	}
+}
