@@ -79,7 +79,7 @@ func OpenSecret(flag, file string) (f *os.File, err error) {
 // openPipe opens an inherited pipe, such as the shell creates for <(COMMAND), and returns nil for any other
 // file. Such a pipe needs no permission check, because other users cannot open it by name.
 func openPipe(file string) *os.File {
-	if folder := filepath.Dir(file); folder != "/dev/fd" && folder != "/proc/self/fd" {
+	if folder := filepath.Dir(file); folder != "/dev/fd" && folder != "/proc/self/fd" && file != "/dev/stdin" {
 		return nil
 	}
 	f, err := os.Open(file)
