@@ -94,11 +94,23 @@ func valueProblems(report *link.Report, node *secgossip.Node) (all []problem.Pro
 			all = append(all, problem.ValueReplaced.New(name))
 		case verdict.Spoiled:
 			if host.Text != "" && !hasFailureWarning(report, name) {
-				all = append(all, problem.ValueSpoiled.New(name, host.Reason))
+				declared := problem.ValueSpoiled
+				if verdict.HasStoredTextFailed(record, stored.Text) {
+					declared = problem.ValueBroken
+				}
+				all = append(all, declared.New(name, host.Reason))
 			}
 		}
 	}
 	return all
+}
+
+// hasUsableValue reports whether a name has a stored value that this host may suggest as a rollback.
+func hasUsableValue(report *link.Report, node *secgossip.Node, name string) bool {
+	stored, isStored := node.Value(name)
+	return isStored && !slices.ContainsFunc(report.Values, func(p *secgossipv1.ValueProgress) bool {
+		return p.GetName() == name && verdict.HasStoredTextFailed(p, stored.Text)
+	})
 }
 
 // hasFailureWarning reports whether handlerProblems warns of a failed event with the name of a value. That warning

@@ -142,6 +142,13 @@ func IsUnsettled(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) bool {
 		p.GetState() == WordFailed || p.GetState() == WordRunning
 }
 
+// HasStoredTextFailed reports whether a host refuses the stored value, or has failed for its text. That text is then
+// unfit for a rollback, which would run it on all hosts at once.
+func HasStoredTextFailed(p *secgossipv1.ValueProgress, storedText []byte) bool {
+	return p.GetState() == WordFailed || (p.GetState() == WordNotRun && !p.GetOvertaken()) ||
+		(p.GetFailure() != "" && bytes.Equal(p.GetFailedText(), storedText))
+}
+
 // OfSilence returns the state of a host that has not answered about a value. listed is the view of the client's agent.
 func OfSilence(node string, listed *secgossipv1.ListValuesResponse) State {
 	switch {
