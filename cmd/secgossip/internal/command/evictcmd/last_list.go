@@ -3,10 +3,10 @@ package evictcmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
@@ -18,7 +18,8 @@ import (
 )
 
 // ShowLastList prints the hosts that stay, and the clients, values and bans that are newer than the first list.
-func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) error {
+func ShowLastList(ctx context.Context, e *cli.Env, last *trustlist.LastList) error {
+	w := e.Stderr
 	s := last.Session
 	// An empty request returns the values, as for the plan of the first list.
 	stored, err := rpc.CallWithTimeout(ctx, s.Timeout, s.TakeTrustList, new(secgossipv1.TakeTrustListRequest))
@@ -27,6 +28,7 @@ func ShowLastList(ctx context.Context, w io.Writer, last *trustlist.LastList) er
 	}
 	view := &recoveryView{
 		Values: lists.Convert(stored.GetValues(), eventcmd.NewValueView), laptopClient: string(s.Operator.Name),
+		homeFlag: e.FormatHomeFlag(),
 	}
 	for _, ban := range last.Revocations {
 		if secgossip.Verb(ban.GetVerb()) == secgossip.VerbBan {

@@ -84,6 +84,15 @@ func (view *recoveryView) addCancellation(cancelled cancelledView, rootFile stri
 	view.Cancelled = append(view.Cancelled, cancelled)
 }
 
+// joinCommands returns calls of secgossip as indented lines. It adds the user's --home flag, because the default home
+// may belong to another cluster.
+func (view *recoveryView) joinCommands(commands ...string) string {
+	return strings.Join(lists.Convert(commands, func(command string) string {
+		program, arguments, _ := strings.Cut(command, " ")
+		return program + " " + view.homeFlag + arguments
+	}), "\n  ")
+}
+
 // showCancelled prints all cancelled evictions and bans. It has no limit, because the attacker could otherwise hide an
 // eviction among many others.
 func (view *recoveryView) showCancelled(w io.Writer) {
@@ -120,7 +129,7 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 	}
 	view.showCancelled(w)
 	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Redo the ones that you ordered yourself:")
-	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
+	fmt.Fprintf(w, "  %s\n", view.joinCommands(commands...))
 	switch {
 	case len(view.Undecided) > 0:
 		fmt.Fprintf(w, "An evicted host would be let back in, so nothing will be signed until you decide. "+
@@ -139,7 +148,7 @@ func (view *recoveryView) showValues(w io.Writer) {
 				"The attacker may have set these, so check each one before you restore it:")
 		}
 		for _, v := range view.Values {
-			fmt.Fprintf(w, "  %s\n", v.SetCommand())
+			fmt.Fprintf(w, "  %s\n", view.joinCommands(v.SetCommand()))
 		}
 		return
 	}
@@ -156,7 +165,7 @@ func (view *recoveryView) showValues(w io.Writer) {
 	if len(commands) > 0 {
 		fmt.Fprintf(w,
 			"The trust list clears all values. These commands restore the last values from before --since:\n  %s\n",
-			strings.Join(commands, "\n  "))
+			view.joinCommands(commands...))
 	}
 	if len(doubtful) > 0 {
 		fmt.Fprintf(w, "The trust list clears these values, which were set before --since by clients that were later "+
