@@ -122,3 +122,21 @@ func TestRunWithoutAResultOrATraceDoesNotWaitAfterARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestEventDoesNotWaitForAHandlerThatARestartHasRemoved(t *testing.T) {
+	for remaining, want := range []outcome.Outcome{{RemovedCount: 2}, {Runs: 1, RemovedCount: 1}, {Runs: 2}, {Runs: 3}} {
+		path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
+		e.Name = "deploy"
+		storedProgress(path).noteDispatched(e, 2)
+
+		p, _ := restartProgress(t, path)
+		p.endRemovedHandlers(func(string) int { return remaining })
+		p.noteDispatched(e, remaining)
+		for range remaining {
+			p.noteRunEnded(handler.Result{Event: e, Started: true})
+		}
+		if got := p.outcomes.Lookup(outcomeNumber(1)); got != want {
+			t.Errorf("%d handlers remain: got %+v, want %+v", remaining, got, want)
+		}
+	}
+}
