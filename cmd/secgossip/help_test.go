@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -46,5 +48,21 @@ func TestHelpOfSerfProxyListsTheCallsThatChangeState(t *testing.T) {
 	got := strings.Join(strings.Fields(readDescription(commands()["secgossip serf-proxy"])), " ")
 	if want := ": " + strings.Join(proxy.MutatingCommands(), ", ") + ", or " + proxy.AllowAll + "."; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestHelpNamesTheManualOfAnArchive(t *testing.T) {
+	for program, manual := range map[string]string{"bin/secgossip": "share/doc/secgossip/docs", "x.exe": "doc/docs"} {
+		prefix := t.TempDir()
+		program, want := filepath.Join(prefix, program), filepath.Join(prefix, manual)
+		if got := findManual(program); got != packagedManual {
+			t.Errorf("without a manual: got %s, want %s", got, packagedManual)
+		}
+		if err := os.MkdirAll(want, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if got := findManual(program); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
