@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 
+	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -52,6 +53,7 @@ type fakeProcess struct {
 
 func (p fakeProcess) StartLeaving()                   { p.onLeave() }
 func (fakeProcess) Audit(rpcauth.AuditRecord, string) {}
+func (fakeProcess) AddAuditRecord(audit.Record)       {}
 func (fakeProcess) Background(job func()) bool        { job(); return true }
 
 func (p fakeProcess) SyncEnrollments(context.Context, time.Duration) (enrollments.List, []string, error) {
