@@ -1,6 +1,7 @@
 package homedir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -61,7 +62,11 @@ func (d draftHome) unpackIdentity(p *Packed, order InstallOptions, now time.Time
 			return got, err
 		}
 	}
-	if got, err = d.loadUnpacked(p, now); err != nil {
+	got, err = d.loadUnpacked(p, now)
+	if errors.Is(err, pki.ErrExpired) && !p.HasNode() {
+		return got, d.explainExpiredSecret(err)
+	}
+	if err != nil {
 		return got, unusableInputError(err)
 	}
 	if order.Name != "" && order.Name != got.Name {
@@ -76,6 +81,16 @@ func (d draftHome) unpackIdentity(p *Packed, order InstallOptions, now time.Time
 		return got, refuseMemoryOnlyKeeper(&pki.Credential{Roles: []pki.Role{pki.RoleKeeper}})
 	}
 	return got, d.writeNodeSettings(order.Config)
+}
+
+// explainExpiredSecret returns the error for a packed client that has expired. It omits the path of the draft, which
+// the user never sees.
+func (d draftHome) explainExpiredSecret(err error) error {
+	if failed, ok := errors.AsType[*fileError](err); ok {
+		err = cmp.Or(errors.Unwrap(failed.error), err)
+	}
+	return problem.New(fmt.Errorf("cannot use this secret: %w", err), "{}", d.HintAfterExpiry(
+		problem.Do("run {} on the laptop, and replace the secret with its output", problem.SecretCommand)))
 }
 
 // loadUnpacked loads the client, the node and the issuing key of a draft, if p has them.
