@@ -95,7 +95,7 @@ func valueProblems(report *link.Report, node *secgossip.Node) (all []problem.Pro
 		case verdict.Spoiled:
 			if host.Text != "" && !hasFailureWarning(report, name) {
 				declared := problem.ValueSpoiled
-				if verdict.HasStoredTextFailed(record, stored.Text) {
+				if slices.Contains(report.FailedValues, name) {
 					declared = problem.ValueBroken
 				}
 				all = append(all, declared.New(name, host.Reason))
@@ -107,10 +107,8 @@ func valueProblems(report *link.Report, node *secgossip.Node) (all []problem.Pro
 
 // hasUsableValue reports whether a name has a stored value that this host may suggest as a rollback.
 func hasUsableValue(report *link.Report, node *secgossip.Node, name string) bool {
-	stored, isStored := node.Value(name)
-	return isStored && !slices.ContainsFunc(report.Values, func(p *secgossipv1.ValueProgress) bool {
-		return p.GetName() == name && verdict.HasStoredTextFailed(p, stored.Text)
-	})
+	_, isStored := node.Value(name)
+	return isStored && !slices.Contains(report.FailedValues, name)
 }
 
 // hasFailureWarning reports whether handlerProblems warns of a failed event with the name of a value. That warning

@@ -142,11 +142,19 @@ func IsUnsettled(p *secgossipv1.ValueProgress, stored *secgossipv1.Value) bool {
 		p.GetState() == WordFailed || p.GetState() == WordRunning
 }
 
-// HasStoredTextFailed reports whether a host refuses the stored value, or has failed for its text. That text is then
-// unfit for a rollback, which would run it on all hosts at once.
-func HasStoredTextFailed(p *secgossipv1.ValueProgress, storedText []byte) bool {
-	return p.GetState() == WordFailed || (p.GetState() == WordNotRun && !p.GetOvertaken()) ||
-		(p.GetFailure() != "" && bytes.Equal(p.GetFailedText(), storedText))
+// HasTextFailed reports whether a host's latest finished run for a text has failed, or whether the host refuses that
+// text while it is stored. Such a text is unfit for a rollback, which would run it on all hosts at once.
+func HasTextFailed(p *secgossipv1.ValueProgress, text []byte, stored *secgossipv1.Value) bool {
+	isRefused := p.GetState() == WordNotRun && !p.GetOvertaken() && !stored.GetRevoked()
+	if isRefused && bytes.Equal(text, stored.GetText()) {
+		return true
+	}
+	for _, run := range slices.Backward(p.GetHistory()) {
+		if run.GetEnd() != nil && bytes.Equal(run.GetText(), text) {
+			return run.GetFailure() != ""
+		}
+	}
+	return p.GetFailure() != "" && bytes.Equal(p.GetFailedText(), text) // an older agent has no history
 }
 
 // OfSilence returns the state of a host that has not answered about a value. listed is the view of the client's agent.

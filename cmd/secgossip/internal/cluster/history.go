@@ -75,6 +75,23 @@ func askHistory(ctx context.Context, s *session.Session, name string, take func(
 	return asked.Silent, err
 }
 
+// rollbackCheckTimeout limits how long a silent host delays a hint.
+const rollbackCheckTimeout = 3 * time.Second
+
+// IsFitForRollback reports whether a hint may set a name to text on all hosts at once. It returns false if that text
+// has failed on a host, or if no host answers. stored is the current value. It also asks after an interrupt.
+func IsFitForRollback(ctx context.Context, s *session.Session, stored *secgossipv1.Value, text []byte) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackCheckTimeout)
+	defer cancel()
+	hasAnswer, hasFailed := false, false
+	// After an error, the answers so far count.
+	_, _ = askHistory(ctx, s, stored.GetName(), func(_ string, p *secgossipv1.ValueProgress) {
+		hasAnswer = true
+		hasFailed = hasFailed || verdict.HasTextFailed(p, text, stored)
+	})
+	return hasAnswer && !hasFailed
+}
+
 // ReadHistory returns the past runs for a name on all hosts.
 func ReadHistory(ctx context.Context, s *session.Session, name string) (History, error) {
 	history := History{Name: name, Runs: []PastRun{}, MissingNodes: []string{}, OlderNodes: []string{}}
