@@ -42,3 +42,11 @@ func TestCheckSuggestsPruneOnlyIfItWouldRemoveAFile(t *testing.T) {
 		}
 	}
 }
+
+func TestListOfAHostIsCutWithAMark(t *testing.T) {
+	texts := make([]string, maxListedLines+2)
+	texts[0] = "abcd"
+	if got, want := strings.Join(cutList(texts, 3), ""), "abc [truncated][truncated: 2 more]"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
