@@ -80,9 +80,13 @@ func (f fleet) run(code int, line string, patterns ...string) string {
 	return out
 }
 
-// onTerminal returns a line that runs command on a terminal, and types the lines of input.
+// onTerminal returns a line that runs command on a terminal, and types each line of input after its question for a
+// sudo password. The command discards earlier input.
 func onTerminal(input, command string) string {
-	return fmt.Sprintf("echo '%s' | script --echo never -eqc '%s' /dev/null", input, command)
+	const line = `(: >screen; count=0; echo '%s' | while read -r line; do count=$((count + 1)); ` +
+		`for try in $(seq 1200); do test "$(grep -c '\[sudo\] password' screen)" -ge $count && break; sleep 0.1; done; ` +
+		`echo "$line"; done | script --echo never -eqc '%s' /dev/null >screen; code=$?; cat screen; exit $code)`
+	return fmt.Sprintf(line, input, command)
 }
 
 // createCluster creates a cluster of the three hosts, with the keepers web-1 and web-2.
