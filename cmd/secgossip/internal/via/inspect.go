@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
 )
 
 // inspectCommand prints the greeting, and then two exit codes and the ID of the machine in one line. It needs no sudo.
@@ -38,20 +37,4 @@ func Inspect(ctx context.Context, login Login, prompter *prompt.Prompter) (Machi
 		return Machine{}, fmt.Errorf("cannot inspect %s: unexpected answer %.80q", login.Destination, line)
 	}
 	return Machine{HasSystemd: facts[0] == "0", HasService: facts[1] == "0", ID: facts[2]}, nil
-}
-
-// CheckCanApply returns an error if the host's program is too old for an order.
-func (l Laptop) CheckCanApply(order site.Order) error {
-	described, err := l.callHost(request{})
-	switch {
-	case err != nil:
-		return err
-	case !described.CanApply:
-		return l.newTooOldError("apply")
-	case !described.HasActionUsers && order.HasActionWithUser():
-		return l.newTooOldError("an action with `user` and `run`")
-	case !described.HasActionArguments && order.HasActionWithArgument():
-		return l.newTooOldError("an action with `argument`")
-	}
-	return nil
 }
