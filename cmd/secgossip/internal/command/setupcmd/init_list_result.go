@@ -96,8 +96,8 @@ func (s *listSetup) printFailures() {
 	}
 }
 
-// explainFailure returns the error of a run without a signal, or nil. It has the exit code of the backup, or else of the
-// first failed host. But ExitSilent promises that all other steps are done, so any other code comes first.
+// explainFailure returns the error of a run without a signal, or nil. It has the exit code of the backup, or else of
+// the first failed host. But ExitSilent promises that all other steps are done, so any other code comes first.
 func (s *listSetup) explainFailure(firstErr error) error {
 	if session.ExitCode(firstErr) == session.ExitUnreachable {
 		first := s.hosts[0]
