@@ -140,6 +140,9 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 	}
 }
 
+// unverifiedMark follows each command that restores a value. Threat K31: a host can invent a value in its records.
+const unverifiedMark = "  # NOT VERIFIED"
+
 // showValues prints the commands that set the values again. With --since, it offers only the values from that time.
 func (view *recoveryView) showValues(w io.Writer) {
 	if view.since == "" {
@@ -148,23 +151,23 @@ func (view *recoveryView) showValues(w io.Writer) {
 				"The attacker may have set these, so check each one before you restore it:")
 		}
 		for _, v := range view.Values {
-			fmt.Fprintf(w, "  %s\n", view.joinCommands(v.SetCommand()))
+			fmt.Fprintf(w, "  %s\n", view.joinCommands(v.SetCommand()+unverifiedMark))
 		}
 		return
 	}
 	var commands, doubtful []string
 	for _, safeValue := range view.SafeValues {
 		if safeValue.Command != "" {
-			commands = append(commands, safeValue.Command)
+			commands = append(commands, safeValue.Command+unverifiedMark)
 		} else if safeValue.Value != "" {
-			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s",
+			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s (NOT VERIFIED)",
 				term.SafeText(safeValue.Name), term.SafeText(safeValue.Value),
 				term.SafeText(safeValue.SetBy), term.SafeText(safeValue.EvictedBy)))
 		}
 	}
 	if len(commands) > 0 {
-		fmt.Fprintf(w,
-			"The trust list clears all values. These commands restore the last values from before --since:\n  %s\n",
+		fmt.Fprintf(w, "The trust list clears all values. These commands restore the last values from before --since.\n"+
+			"Their records have no signature, so first compare each value with your own release history:\n  %s\n",
 			view.joinCommands(commands...))
 	}
 	if len(doubtful) > 0 {

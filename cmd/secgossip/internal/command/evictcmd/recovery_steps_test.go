@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/command/eventcmd"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -24,6 +25,22 @@ func TestValueOfAnEvictedClientIsShownOnlyAsAComment(t *testing.T) {
 		!strings.Contains(got, "# deploy: ") || !strings.Contains(got, "evicted by web-1") ||
 		strings.Contains(got, "\nreboot") {
 		t.Errorf("got %q, want a command for proxy, and a comment of one line for deploy", got)
+	}
+}
+
+func TestEachRestoredValueIsMarkedAsUnverified(t *testing.T) {
+	plan := &homedir.Recovery{Recovery: new(secgossip.Recovery)}
+	plan.SafeValues = slices.Grow(plan.SafeValues, 1)[:1]
+	plan.SafeValues[0].Name, plan.SafeValues[0].Text = "deploy", []byte("v1")
+	const command = "secgossip set deploy v1"
+	for _, since := range []string{"2026-12-20", ""} {
+		view := &recoveryView{since: since, Values: []*eventcmd.ValueView{{Name: "deploy", Value: "v1"}}}
+		view.addCancellations(plan, "")
+		var out strings.Builder
+		view.showValues(&out)
+		if !strings.Contains(out.String(), command+"  # NOT VERIFIED\n") || view.SafeValues[0].Command != command {
+			t.Errorf("got %q, and %q for JSON; want the mark only in the text", &out, view.SafeValues[0].Command)
+		}
 	}
 }
 
