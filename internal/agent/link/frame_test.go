@@ -67,7 +67,7 @@ func samples() []sample {
 		callSample(&Enroll{Raw: raw, InUse: "web-2 is alive"}),
 		callSample(&Renew{Raw: raw}),
 		callSample(&EnrollmentList{All: raw}), callSample(&ImportIssued{}), callSample(&UsesRequest{ID: "invitation.1"}),
-		callSample(&TokenRequest{ID: "01"}), callSample(&LatestTokens{}),
+		callSample(&TokenRequest{ID: "01"}), callSample(&LatestTokens{}), callSample(&TokenTerms{}),
 		callSample(&StoreIdentity{Certificate: raw, Credential: raw}),
 		callSample(&RenewClient{Answer: raw}),
 	}

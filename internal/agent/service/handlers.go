@@ -23,6 +23,7 @@ type Runner interface {
 	InvitationUses(ctx context.Context, id string) (link.InvitationUses, error)
 	TokenBegin(ctx context.Context, name string) (int64, error)
 	LatestTokens(ctx context.Context) (enrollments.List, error)
+	TokenTerms(ctx context.Context) ([]link.TokenTerm, error)
 }
 
 // ListHandlers lists the handlers and their status.

@@ -14,12 +14,10 @@
 package secgossipv1connect
 
 import (
-	context "context"
-	sync "sync"
-
 	connect "connectrpc.com/connect/v2"
-
+	context "context"
 	v1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	sync "sync"
 )
 
 const (
