@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	xterm "golang.org/x/term"
@@ -95,6 +96,7 @@ func openPipe(file string) *os.File {
 
 // readNewPassphrase reads a new passphrase. On a terminal, it asks twice and compares the answers.
 func (p *Prompter) readNewPassphrase(ctx context.Context, file, question string) ([]byte, error) {
+	question = fmt.Sprintf("%s (at least %d characters): ", strings.TrimSuffix(question, ": "), keyring.MinPassphrase)
 	first, err := p.ReadPassphrase(ctx, file, question)
 	if err != nil || file != "" {
 		return first, err

@@ -36,7 +36,7 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
-			token, err := home.CA().NarrowToken(out, order, pkiflag.RootPassphrase(ctx, e, passphraseFile), time.Now())
+			token, err := home.CA().NarrowToken(out, order, pkiflag.RootPassphrase(ctx, e, home, passphraseFile), time.Now())
 			if err != nil {
 				return err
 			}

@@ -98,7 +98,7 @@ func (s *listSetup) checkPassphraseSource(ctx context.Context) error {
 		return s.e.Prompter.ObtainNewPassphrase(ctx, s.passphrase, "Passphrase for the root key: ")
 	}
 	if s.home.HasRoot() {
-		s.rootPassphrase.Ask = pkiflag.RootPassphrase(ctx, s.e, s.passphrase.Path())
+		s.rootPassphrase.Ask = pkiflag.RootPassphrase(ctx, s.e, s.home, s.passphrase.Path())
 	}
 	if s.passphrase.Path() == "" {
 		return s.e.Prompter.CheckCanAsk()
