@@ -4,15 +4,31 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// showMembers lists the hosts. setUp has verified that all hosts are alive.
+// showMembers lists the hosts.
 func showMembers(ctx context.Context, n *narrator, c *cluster) error {
 	n.beginStep("All three hosts are alive.")
-	_, err := c.showCommand(ctx, n, alice, "members", exitSuccess)
-	return err
+	list, err := c.showCommand(ctx, n, alice, "members", exitSuccess)
+	if err != nil {
+		return err
+	}
+	return checkAllAlive(list.stdout, c.nodes)
+}
+
+// checkAllAlive returns an error unless the table of members shows exactly these hosts as alive, at their addresses.
+func checkAllAlive(table string, nodes []*lab.Node) error {
+	var expected []string
+	for _, node := range nodes {
+		expected = append(expected, node.Name, node.Gossip, "alive")
+	}
+	if !slices.Equal(strings.Fields(table), expected) {
+		return fmt.Errorf("members printed %q, expected the words %q", table, expected)
+	}
+	return nil
 }
 
 // showEviction shows that an evicted host receives neither the next gossip key nor events, although its agent runs.

@@ -49,7 +49,11 @@ func showSandbox(ctx context.Context, n *narrator, c *cluster) error {
 	if err != nil {
 		return err
 	}
-	return c.checkAccessDenied(attempt)
+	if err := c.checkAccessDenied(attempt); err != nil {
+		return err
+	}
+	n.printLine("This error is the expected result.")
+	return nil
 }
 
 // checkAccessDenied returns an error unless snoopScript has failed on both files, and ownedFile is still empty.
