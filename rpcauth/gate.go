@@ -138,7 +138,7 @@ func (g *Gate) decide(r *http.Request) decision {
 	case d.principal != nil && errors.Is(err, pki.ErrNotListed):
 		// The caller has proven its certificate and token, so it may learn the reason.
 		refuse(Unauthenticated,
-			"this client was ended by the trust list that the root key signed after a theft; invite it again", err)
+			"this client was revoked by the trust list that the root key signed after a theft; invite it again", err)
 		return d
 	default:
 		refuse(Unauthenticated, string(Unauthenticated), err)

@@ -158,8 +158,8 @@ var (
 	})
 	InvitationReused = declare(Declaration{
 		Code: "invitation-reused", Severity: Warning,
-		Text: "a second host, {2}, tried to use the invitation for {1} but got nothing",
-		Fix: Do("if {1} is not the host you invited, run {} and invite it again. Otherwise ignore this warning, "+
+		Text: "the used invitation for {1} was tried again from {2}, which got nothing",
+		Fix: Do("if {1} is not the host or client that you invited, run {} and invite it again. Otherwise ignore this warning, "+
 			"which clears in a day",
 			Here("secgossip evict {1}")),
 	})

@@ -195,7 +195,7 @@ func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 
 // NameTakenReason returns the message that explains why another client cannot get this name.
 func (e *Enrollment) NameTakenReason() string {
-	return fmt.Sprintf("a client called %s exists since %s", e.Name, scalar.FormatDate(e.EnrolledAt()))
+	return fmt.Sprintf("client %s already exists (enrolled %s)", e.Name, scalar.FormatDate(e.EnrolledAt()))
 }
 
 // InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client by its name

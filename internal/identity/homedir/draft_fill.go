@@ -1,12 +1,12 @@
 package homedir
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -64,7 +64,7 @@ func (d draftHome) unpackIdentity(p *Packed, order InstallOptions, now time.Time
 	}
 	got, err = d.loadUnpacked(p, now)
 	if errors.Is(err, pki.ErrExpired) && !p.HasNode() {
-		return got, d.explainExpiredSecret(err)
+		return got, d.explainExpiredSecret(p, err, now)
 	}
 	if err != nil {
 		return got, unusableInputError(err)
@@ -85,11 +85,14 @@ func (d draftHome) unpackIdentity(p *Packed, order InstallOptions, now time.Time
 
 // explainExpiredSecret returns the error for a packed client that has expired. It omits the path of the draft, which
 // the user never sees.
-func (d draftHome) explainExpiredSecret(err error) error {
-	if failed, ok := errors.AsType[*fileError](err); ok {
-		err = cmp.Or(errors.Unwrap(failed.error), err)
+func (d draftHome) explainExpiredSecret(p *Packed, err error, now time.Time) error {
+	token, tokenErr := p.ClientToken()
+	if tokenErr != nil || now.Before(token.NotAfter) { // a certificate of its keeper or of the root key has expired
+		return unusableInputError(err)
 	}
-	return problem.New(fmt.Errorf("cannot use this secret: %w", err), "{}", d.HintAfterExpiry(
+	err = fmt.Errorf("the secret of %q expired at %s (now: %s)%.0w",
+		token.Subject, scalar.FormatDate(token.NotAfter), scalar.FormatDate(now), err)
+	return problem.New(err, "{}", d.HintAfterExpiry(
 		problem.Do("run {} on the laptop, and replace the secret with its output", problem.SecretCommand)))
 }
 

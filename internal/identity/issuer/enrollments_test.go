@@ -117,7 +117,7 @@ func TestNameOfCommandIssuedClientIsNotIssuedAgain(t *testing.T) {
 	if _, err := i.ExchangeEnrollments(nil); err != nil {
 		t.Fatal(err)
 	}
-	if answer, err := i.Enroll(l.request(l.invite(i, clientOf("operator"))), ""); err != nil || answer.Refusal != enroll.Taken || !strings.Contains(answer.Detail, "operator exists since") {
+	if answer, err := i.Enroll(l.request(l.invite(i, clientOf("operator"))), ""); err != nil || answer.Refusal != enroll.Taken || !strings.Contains(answer.Detail, "client operator already exists") {
 		t.Errorf("got %+v (%v)", answer, err)
 	}
 }

@@ -18,11 +18,13 @@ func (e *Env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	}
 	e.hasWarnedOfEnd = true
 	end, _ := homedir.ClientExpiry(c, now)
-	advice := "It cannot be renewed. To replace it"
+	advice := problem.Do("It does not renew itself. To extend a person's access, its inviter can run {} with one of "+
+		"its grants. To replace a CI secret, run {} on the laptop or a keeper",
+		problem.OnKeeper("secgossip invite client {1} --again --grant GRANT --life 30d", c.Name), problem.SecretCommand)
 	if isRenewable {
-		advice = "It is renewed when you use it, but stored copies such as CI secrets are not. To replace a copy"
+		advice = problem.Do("It is renewed when you use it, but stored copies such as CI secrets are not. "+
+			"To replace a copy, run {} on the laptop or a keeper", problem.SecretCommand)
 	}
 	left := term.FormatRemaining(end.Sub(now).Truncate(time.Second))
-	e.Warn("client {} expires in {}, at {}. {}, run {} on the laptop or a keeper",
-		c.Name, left, scalar.FormatDate(end), advice, problem.SecretCommand)
+	e.Warn("client {} expires in {}, at {}. {}", c.Name, left, scalar.FormatDate(end), advice)
 }

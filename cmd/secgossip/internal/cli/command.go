@@ -21,8 +21,12 @@ import (
 func FlagError(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	wrong := fmt.Errorf("%w: %w", session.ErrUsage, err)
-	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && invalid.GetFlag().Name == "rolling" {
-		return problem.New(wrong, "--rolling needs a number of hosts, as in --rolling 1")
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		// The text of pflag would repeat the value, which our parsers quote.
+		wrong = fmt.Errorf("%w: invalid value for --%s: %w", session.ErrUsage, invalid.GetFlag().Name, invalid.Unwrap())
+		if invalid.GetFlag().Name == "rolling" {
+			return problem.New(wrong, "--rolling needs a number of hosts, as in --rolling 1")
+		}
 	}
 	if !errors.As(err, &unknown) {
 		return wrong

@@ -34,6 +34,9 @@ func (c *revokeCommand) showLikelyCommand(view revokedView) {
 		next = problem.Do("If another keeper created this invitation, it will still be closed. "+
 			"To check, run {} against that keeper.", problem.Here("secgossip invite --list"))
 	}
+	if strings.HasPrefix(c.req.GetName(), string(rpcauth.TokenName(""))) {
+		next = problem.Do("If the token exists, it is now revoked. {}", next)
+	}
 	if c.e.JSON {
 		c.e.Warn("nothing known was locked out. {}", next)
 	}
