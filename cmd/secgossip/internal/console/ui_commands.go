@@ -1,7 +1,7 @@
 package console
 
 import (
-	"strings"
+	"slices"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
@@ -39,18 +39,19 @@ func formatRollback(v activity.Value) string {
 }
 
 // formatNextStep returns the next step of a finding, and the rollback of the view that this step contains, or "".
+// A value that the page cannot show exactly keeps its placeholder.
 func formatNextStep(f doctor.Finding, view ui.View, format HintFormat) (next, rollback string) {
+	parts := slices.Clone(f.Fix)
 	for _, v := range view.Values {
-		if !isShownExactly(v) {
-			f.Fix = f.Fix.Map(strings.NewReplacer(formatRollback(v), problem.RollbackCommand(v.Name)).Replace)
+		i := slices.Index(parts, problem.Part{Text: formatRollback(v), IsCommand: true})
+		switch {
+		case i < 0:
+		case isShownExactly(v):
+			rollback = view.Commands.Rollbacks[v.Name]
+		default:
+			parts[i].Text = problem.RollbackCommand(v.Name)
 		}
 	}
-	f.NextStep = format(f.Fix)
-	next = term.SafeLines(f.FormatStep())
-	for _, v := range view.Values {
-		if command := view.Commands.Rollbacks[v.Name]; command != "" && strings.Contains(next, command) {
-			return next, command
-		}
-	}
-	return next, ""
+	f.NextStep = format(parts)
+	return term.SafeLines(f.FormatStep()), rollback
 }
