@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // keeperCount is the number of hosts at the start of a list that become keepers.
@@ -83,7 +84,8 @@ func (s *listSetup) createFirstKeeper(ctx context.Context) error {
 		return via.ErrInterrupted
 	}
 	if slices.ContainsFunc(s.hosts, (*listedHost).hasFailed) {
-		return fmt.Errorf("these hosts are not ready: %s", s.joinNames((*listedHost).hasFailed))
+		return problem.New(fmt.Errorf("these hosts are not ready: %s", s.joinNames((*listedHost).hasFailed)),
+			"check that {} has your own logins for them", s.path)
 	}
 	if err := s.checkPassphrase(); err != nil {
 		return err

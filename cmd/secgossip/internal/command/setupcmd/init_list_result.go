@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
@@ -70,7 +71,8 @@ func (s *listSetup) reportOutcome(ctx context.Context, firstErr error) error {
 	s.printKeyAdvice()
 	intro := "to continue, fix any problem above and run the same command again"
 	if s.isFounded {
-		intro = "the cluster exists, so do not run init again. To finish it, fix any problem above and run"
+		intro = "the cluster exists, so do not run init again. Where a hint above says to run the command again or to " +
+			"pass a flag, it means the commands below. To finish the cluster, fix any problem above and run"
 	}
 	// With &&, the shell reads all pasted lines before a prompt can take one of them as its answer.
 	commands := problem.Do("{}:\n{}", intro, strings.Join(remaining, " &&\n"))
@@ -139,6 +141,9 @@ func (s *listSetup) printKeyAdvice() {
 	}
 	if s.hasBackup {
 		printAdvice("Store " + term.SafeText(s.backup) + " off this machine, and separately from the passphrase.")
+	}
+	if s.hasBackup && slices.ContainsFunc(s.hosts, func(h *listedHost) bool { return h.isKeeper && !h.hasJoined }) {
+		printAdvice("That backup may lack the address of a keeper, so replace it with the new backup below.")
 	}
 	if s.home.HasRoot() && s.passphrase.FileToCreate != "" {
 		printAdvice(fmt.Sprintf("The root key's passphrase is in %s.", term.SafeText(s.passphrase.FileToCreate)))

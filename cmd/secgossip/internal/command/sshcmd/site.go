@@ -78,6 +78,10 @@ func (s *NewSite) PrepareHost(ctx context.Context, e *cli.Env, host site.Host) e
 			"correct or remove one of the two lines in the host list")
 	}
 	s.machines[machine.ID] = host
+	if s.packages == nil && !machine.HasService {
+		return problem.New(errors.New("the secgossip service is not installed on "+host.Login),
+			"to install it, add the --install flag with the folder of the packages, as in --install bin/packages")
+	}
 	if s.packages != nil {
 		result, err := s.installOnNewHost(ctx, e, host, login)
 		if err != nil {
@@ -91,10 +95,6 @@ func (s *NewSite) PrepareHost(ctx context.Context, e *cli.Env, host site.Host) e
 	return e.WithLogin(ctx, login, func(_ context.Context, laptop via.Laptop) error {
 		if laptop.Membership.Node != "" {
 			return via.NewIdentityError(host.Login)
-		}
-		if s.packages == nil && !machine.HasService {
-			return problem.New(errors.New("the secgossip service is not installed on "+host.Login),
-				"install the package with the --install flag")
 		}
 		return s.CheckProgram(laptop, host)
 	})
