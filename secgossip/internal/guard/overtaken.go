@@ -19,6 +19,15 @@ func (f *Filter) noteClaimLocked(p *Peer) {
 	}
 }
 
+// IsRestartHidden reports whether members list an earlier run of this node with incarnation 1. memberlist then finds
+// nothing to refute, so no gossip carries the record of the new run.
+func (f *Filter) IsRestartHidden() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	node := f.claims.nodes[f.config.LocalName]
+	return node != nil && node.earlierClaim != nil && node.highestIncarnation() == 1
+}
+
 // NextOvertaken returns a node that needs a higher incarnation, or nil. Successive calls return all such nodes in turn.
 func (f *Filter) NextOvertaken() *Peer {
 	f.mu.Lock()
