@@ -471,3 +471,30 @@ func TestTwoHundredNodesRotateInUnderFiveSeconds(t *testing.T) {
 		t.Logf("after %v (median), %v (99th of 100), %v (the last)", took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
 	})
 }
+
+// A new path counts as blocked only after six seconds. Until then, most relays of an indirect probe are behind NAT too.
+func TestSuspicionsEndSoonAfterAJoinBehindNAT(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.net.SetDelay(8*time.Millisecond, 12*time.Millisecond)
+		public := c.host("public").start()
+		var hidden []*host
+		for i := range 10 {
+			h := c.host(fmt.Sprint("hidden-", i))
+			for _, other := range hidden {
+				c.net.Block(h.addr.Addr(), other.addr.Addr())
+				c.net.Block(other.addr.Addr(), h.addr.Addr())
+			}
+			hidden = append(hidden, h.start().join(public))
+			time.Sleep(4 * time.Second) // in its first second, a host has no checked path to a forwarder
+			for range 60 {
+				time.Sleep(100 * time.Millisecond)
+				for _, viewer := range hidden {
+					if got := viewer.statuses(); strings.Contains(got, "suspect") || strings.Contains(got, "failed") {
+						t.Fatalf("after the join of %s, %s sees %q", h.name, viewer.name, got)
+					}
+				}
+			}
+		}
+	})
+}
