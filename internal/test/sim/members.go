@@ -72,6 +72,7 @@ func (w *world) checkReachable(command string, at *host, r result, names []strin
 // member is an entry in the output of `members`.
 type member struct {
 	Name, Status string
+	Protocol     string
 	Tags         tags
 }
 

@@ -1,0 +1,56 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"time"
+)
+
+// restartUnnoticed kills agents and starts them again before any member suspects them. Members drop the packets of a
+// new run until they have its record.
+//
+// Past fault: No gossip carried that record, so each member had to fetch it with a sync.
+func (s *step) restartUnnoticed() {
+	t := plainTraits(maxMembers, 1)
+	t.profile = "lan"
+	s.foundCluster(t)
+	for _, h := range s.members[1:] {
+		time.Sleep(saveTime)
+		h.killAgent()
+		h.Protocol = 11 // `members` shows the protocol of a record, and new tags would raise the incarnation
+		h.startAgent()
+		s.awaitPromise("restarts spread", 2*time.Second, func() error { return s.verifyProtocolOf(h) })
+	}
+}
+
+// verifyProtocolOf returns an error unless each member lists a host with the protocol of its current run.
+func (w *world) verifyProtocolOf(h *host) error {
+	want := fmt.Sprint("1.", h.Protocol)
+	for _, at := range w.members {
+		if listed, _ := w.listMembers(at, filter{}); listed[h.name].Protocol != want {
+			return fmt.Errorf("%s lists %s with the protocol %q, want %s", at.name, h.name, listed[h.name].Protocol, want)
+		}
+	}
+	return nil
+}
+
+// joinBehindNAT adds hosts behind NAT one by one. Such hosts reach each other only through the keeper.
+//
+// Past fault: Two hosts behind NAT lost each other's probes and refutations until their new path counted as blocked.
+func (s *step) joinBehindNAT() {
+	t := plainTraits(1, 1)
+	t.profile = "lan"
+	s.foundCluster(t)
+	s.traits.hasNAT = true
+	for len(s.members) < maxMembers {
+		h := s.mustGrow(s.enrollHost(s.members[0]))
+		h.IsBehindNAT = true
+		time.Sleep(4 * time.Second) // at first, a host has no checked path to a forwarder
+		for range 12 {
+			err := s.verifyAllMembers()
+			s.expectf("new hosts stay alive", err == nil, "after the start of %s: %v", h.name, err)
+			time.Sleep(time.Second / 2)
+		}
+	}
+}
