@@ -29,7 +29,7 @@ func (w *world) verifyProtocolOf(h *host) error {
 	want := fmt.Sprint("1.", h.Protocol)
 	for _, at := range w.members {
 		if listed, _ := w.listMembers(at, filter{}); listed[h.name].Protocol != want {
-			return fmt.Errorf("%s lists %s with the protocol %q, want %s", at.name, h.name, listed[h.name].Protocol, want)
+			return fmt.Errorf("%s lists %s with protocol %q, want %s", at.name, h.name, listed[h.name].Protocol, want)
 		}
 	}
 	return nil
