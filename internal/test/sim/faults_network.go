@@ -16,7 +16,8 @@ func (w *world) applyNetworkRules() {
 		for _, to := range w.hosts {
 			switch {
 			case from == to:
-			case from.isOff || to.isOff || from.isCutOff || to.isCutOff || to.deafTo == from:
+			case from.isOff || to.isOff || from.isCutOff || to.isCutOff || to.deafTo == from,
+				w.traits.hasStrictNAT && from.IsBehindNAT && to.IsBehindNAT:
 				w.network.Internet.Block(from.Addr, to.Addr)
 			default:
 				w.network.Internet.Unblock(from.Addr, to.Addr)

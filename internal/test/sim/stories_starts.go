@@ -42,10 +42,11 @@ func (s *step) joinBehindNAT() {
 	t := plainTraits(1, 1)
 	t.profile = "lan"
 	s.foundCluster(t)
-	s.traits.hasNAT = true
+	s.traits.hasNAT, s.traits.hasStrictNAT = true, true
 	for len(s.members) < maxMembers {
 		h := s.mustGrow(s.enrollHost(s.members[0]))
 		h.IsBehindNAT = true
+		s.applyNetworkRules()
 		time.Sleep(4 * time.Second) // at first, a host has no checked path to a forwarder
 		for range 12 {
 			err := s.verifyAllMembers()
