@@ -159,8 +159,8 @@ var (
 	InvitationReused = declare(Declaration{
 		Code: "invitation-reused", Severity: Warning,
 		Text: "the used invitation for {1} was tried again from {2}, which got nothing",
-		Fix: Do("if {1} is not the host or client that you invited, run {} and invite it again. Otherwise ignore this warning, "+
-			"which clears in a day",
+		Fix: Do("if {1} is not the host or client that you invited, run {} and invite it again. "+
+			"Otherwise ignore this warning, which clears in a day",
 			Here("secgossip evict {1}")),
 	})
 	InvitationExhausted = InvitationReused.withWording(Declaration{

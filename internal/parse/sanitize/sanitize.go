@@ -23,7 +23,7 @@ func HideSecrets(text string) string { return secretPattern().ReplaceAllString(t
 
 // CI systems obey commands in the output of a job, for example to set the variables of its later steps.
 var (
-	// ciCommandPattern matches the commands of GitHub Actions, Azure Pipelines and TeamCity that work anywhere in a line.
+	// ciCommandPattern matches the commands of GitHub Actions, Azure Pipelines and TeamCity that work within a line.
 	ciCommandPattern = pattern.New(`##(vso|teamcity)?\[`)
 	// leadingCICommandPattern matches the other commands of GitHub Actions, such as ::error::. It matches no IPv6
 	// address, because the name of each command has a character that is not a hexadecimal digit.

@@ -36,7 +36,8 @@ func newNarrowCmd(e *cli.Env) *cobra.Command {
 			}
 			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
-			token, err := home.CA().NarrowToken(out, order, pkiflag.RootPassphrase(ctx, e, home, passphraseFile), time.Now())
+			ask := pkiflag.RootPassphrase(ctx, e, home, passphraseFile)
+			token, err := home.CA().NarrowToken(out, order, ask, time.Now())
 			if err != nil {
 				return err
 			}
