@@ -42,8 +42,8 @@ var answerRemovals = []removal{
 	{
 		id: "C13", effect: "the text of a host is a command of a CI system",
 		file: "cmd/secgossip/internal/term/text.go", test: "TestTextIsNoCommandOfACISystem",
-		old: "return sanitize.DisarmCICommands(s)",
-		new: "_ = sanitize.DisarmCICommands; return s",
+		old: "return sanitize.DisarmCICommands(escapeUnprintable(s))",
+		new: "_ = sanitize.DisarmCICommands; return escapeUnprintable(s)",
 	},
 	{
 		id: "C13", effect: "JSON contains a command of a CI system",

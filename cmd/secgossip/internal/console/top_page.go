@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -65,7 +66,7 @@ func (p TopPage) Lines() []string {
 		all = all[:min(len(all), p.Height)]
 	}
 	for i, line := range all {
-		all[i] = term.CutToWidth(line, p.Width)
+		all[i] = term.CutToWidth(sanitize.DisarmCICommands(line), p.Width)
 	}
 	return all
 }
