@@ -56,9 +56,9 @@ func (h *Host) checkKey(raw []byte) error {
 	}
 	if key := fmt.Sprintf("%x", sha256.Sum256(credential.SigningKey)); key != h.expectedKey {
 		return problem.New(
-			fmt.Errorf("%w: %s has the key %.16s, but the cluster's host %s has the key %s",
-				session.ErrUsage, h.Destination, key, credential.Name,
-				term.SafeText(fmt.Sprintf("%.16s", h.expectedKey))),
+			fmt.Errorf("%s has the key %.16s, but the cluster's host %s has the key %s%.0w",
+				h.Destination, key, credential.Name,
+				term.SafeText(fmt.Sprintf("%.16s", h.expectedKey)), session.ErrUsage),
 			"nothing was changed on that machine; check that the ssh login points to the current host, and not to "+
 				"a previous host with the same name. If you have just enrolled it, start its agent first")
 	}

@@ -167,7 +167,8 @@ func (view *recoveryView) showValues(w io.Writer) {
 	}
 	if len(commands) > 0 {
 		fmt.Fprintf(w, "The trust list clears all values. These commands restore the last values from before --since.\n"+
-			"Their records have no signature, so first compare each value with your own release history:\n  %s\n",
+			"Their records have no signature, so first compare each value with your own release history.\n"+
+			"Then run its command without the mark:\n  %s\n",
 			view.joinCommands(commands...))
 	}
 	if len(doubtful) > 0 {
