@@ -88,7 +88,8 @@ paren := (
 # By default, the detector delays the exit of each process by a second.
 export GORACE := atexit_sleep_ms=0
 
-RACE = CGO_ENABLED=1 $(TEST) -race $(UNWATCHED)
+# Since Go 1.27, the UNWATCHED packages would allocate memory unseen by the detector, which then reports false races.
+RACE = CGO_ENABLED=1 GOEXPERIMENT=nosizespecializedmalloc $(TEST) -race $(UNWATCHED)
 
 # The detector makes a cluster five times slower, so it runs the short tests of these files, which use all parts of a
 # node.
