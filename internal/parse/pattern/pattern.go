@@ -3,7 +3,6 @@ package pattern
 
 import (
 	"regexp"
-	"regexp/syntax"
 	"sync"
 )
 
@@ -15,11 +14,8 @@ func New(text string) func() *regexp.Regexp {
 
 // CompileSmall is like regexp.Compile, for an expression from another program. If an expression begins with an anchor,
 // regexp copies a class of characters for each repetition, which takes 8 MB for ^\pL{990}$. CompileSmall prevents that
-// with an empty group before the anchor.
+// with an empty group before the anchor. The caller must have parsed the expression, because that group would appear in
+// an error, and would make a leading repetition valid.
 func CompileSmall(expression string) (*regexp.Regexp, error) {
-	// The group must not appear in an error, or become the operand of a leading repetition.
-	if _, err := syntax.Parse(expression, syntax.Perl); err != nil {
-		return nil, err
-	}
 	return regexp.Compile(`(?:)` + expression)
 }

@@ -2,6 +2,7 @@
 package sanitize
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"unicode"
@@ -51,6 +52,9 @@ func EscapeJSON(encoded []byte) []byte {
 		} else {
 			escaped = utf8.AppendRune(escaped, r)
 		}
+	}
+	if !bytes.Contains(escaped, []byte("##")) { // the usual case, for each line of a JSON log
+		return escaped
 	}
 	return ciCommandPattern().ReplaceAll(escaped, []byte(`#\u0023$1[`))
 }
