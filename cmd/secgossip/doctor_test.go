@@ -11,13 +11,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // fault is a deliberate misconfiguration of a host, with the expected finding.
@@ -92,11 +95,13 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 	check(t, homedir.Home(filepath.Join(made, "ahead")).Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor,
 	}, time.Now().Add(24*time.Hour)))
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer taken.Close()
 	for name, f := range faults {
 		t.Run(name, func(t *testing.T) {
+			// Doctor tries the default ports, which another test or a real agent may hold.
+			enterOwnNetwork(t)
+			taken, err := net.Listen("tcp", "127.0.0.1:0")
+			check(t, err)
+			defer taken.Close()
 			dir := newPublicFolder(t)
 			at := filepath.Join(dir, "home")
 			env := append(os.Environ(), "D="+dir, "H="+at, "TAKEN="+taken.Addr().String())
@@ -149,6 +154,18 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 				t.Errorf("after %q: %+v", found[i].NextStep, left)
 			}
 		})
+	}
+}
+
+// enterOwnNetwork moves the test's goroutine and its later child processes into a new network namespace.
+func enterOwnNetwork(t *testing.T) {
+	t.Helper()
+	runtime.LockOSThread() // never unlocked, so that the thread and its namespace end with the test
+	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
+		missing.SkipPrivilegedf(t, "cannot create a network namespace: %v", err)
+	}
+	if output, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
+		missing.SkipPrivilegedf(t, "cannot start the loopback interface: %v: %s", err, output)
 	}
 }
 
