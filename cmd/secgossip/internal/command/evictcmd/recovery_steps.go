@@ -128,8 +128,12 @@ func (view *recoveryView) showCancellations(w io.Writer) {
 		hasNode = hasNode || cancelled.Kind == pki.KindNode.String()
 	}
 	view.showCancelled(w)
-	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Redo the ones that you ordered yourself:")
-	fmt.Fprintf(w, "  %s\n", view.joinCommands(commands...))
+	if len(commands) == 0 {
+		fmt.Fprintln(w, "The trust list cancels these evictions and bans.")
+	} else {
+		fmt.Fprintln(w, "The trust list cancels these evictions and bans. Redo the ones that you ordered yourself:")
+		fmt.Fprintf(w, "  %s\n", view.joinCommands(commands...))
+	}
 	switch {
 	case len(view.Undecided) > 0:
 		fmt.Fprintf(w, "An evicted host would be let back in, so nothing will be signed until you decide. "+

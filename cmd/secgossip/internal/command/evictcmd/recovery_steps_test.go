@@ -60,3 +60,16 @@ func TestNamesFromAHostStayOneArgument(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanAsksToRedoABanOnlyWithItsCommand(t *testing.T) {
+	for name, want := range map[string]bool{"laptop": false, "ci": true} {
+		view := &recoveryView{laptopClient: "laptop"}
+		view.addCancellation(cancelledView{Kind: "client", Name: name, Verb: secgossip.VerbBan}, "")
+		var out strings.Builder
+		view.showCancellations(&out)
+		got := out.String()
+		if strings.Contains(got, "Redo") != want || strings.Contains(got, "secgossip ban client "+name) != want {
+			t.Errorf("%s: got %q, want the advice and its command: %t", name, got, want)
+		}
+	}
+}
