@@ -14,7 +14,7 @@ type step func(n *lab.Node)
 func (tr *trial) listSteps() []step {
 	steps := []step{
 		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
-		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog,
+		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed,
 		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
 		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
 	}
@@ -61,6 +61,14 @@ func (tr *trial) killAgent(n *lab.Node) {
 	for _, r := range tr.requests {
 		r.hosts[n.Name].isAtRisk = true
 	}
+}
+
+// restartUnnoticed restarts an agent before a member can suspect it, and fires an event while its new record spreads.
+func (tr *trial) restartUnnoticed(n *lab.Node) {
+	tr.startAll()
+	tr.killAgent(n)
+	tr.start(n)
+	tr.sendAndCompare(pick(tr, tr.nodes...), tr.newRequest(pick(tr, listJobs()...)))
 }
 
 // reload changes all jobs of a host.
