@@ -82,7 +82,7 @@ func checkTrusted(path string, info fs.FileInfo, self int) error {
 }
 
 // OtherOwner returns the name of the home's owner if this process runs as root and the home belongs to
-// another user. The name is suitable for `sudo -u`.
+// another user. An owner without an account is named #UID, as for `sudo -u`.
 func (h Home) OtherOwner() (name string, ok bool) {
 	info, err := os.Stat(string(h))
 	if err != nil || os.Geteuid() != 0 || info.Sys().(*syscall.Stat_t).Uid == 0 {
@@ -92,7 +92,7 @@ func (h Home) OtherOwner() (name string, ok bool) {
 	if account, err := user.LookupId(id); err == nil {
 		return account.Username, true
 	}
-	return "'#" + id + "'", true
+	return "#" + id, true
 }
 
 // checkWritable returns an error if path is on a read-only file system.
