@@ -36,7 +36,8 @@ func TestEvictionByTheRootKeyIsFinalInEachOrder(t *testing.T) {
 				for i, signer := range order {
 					m.node.revocations.Learn(signed[signer])
 					if i == 0 { // during a second pause, a could sign the ban in its own name
-						time.Sleep(10 * time.Second)
+						// End the pause between two checks of a, so that no check runs between the next two steps.
+						time.Sleep(10*time.Second + epochs.KeeperCheckInterval/2)
 					}
 				}
 				time.Sleep(2 * time.Minute)
