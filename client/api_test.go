@@ -28,6 +28,7 @@ func _() {
 	var _ client.Asking = client.Asking{Unanswered: *new(func(client.Reply))}
 	var _ reply.Kind = client.Busy
 	var _ func(addr string) error = client.CheckAddr
+	var _ func(hosts []client.HostResult) error = client.CheckResults
 	var _ func(socket string) error = client.CheckSocket
 	var _ client.Client = client.Client{AgentServiceClient: *new(secgossipv1connect.AgentServiceClient)}
 	var _ client.Client = client.Client{Timeout: *new(time.Duration)}
@@ -88,6 +89,7 @@ func _() {
 	var _ func(ctx context.Context, event client.Event) ([]client.HostResult, error) = (*client.Client)(nil).Wait
 	var _ func(ctx context.Context, value *secgossipv1.Value, limit time.Duration) (hosts []client.HostProgress, err error) = (*client.Client)(nil).WaitValue
 	var _ func(ctx context.Context, event client.Event, options client.WaitOptions) ([]client.HostResult, error) = (*client.Client)(nil).WaitWith
+	var _ func(ctx context.Context, filters ...string) iter.Seq2[*secgossipv1.EventRecord, error] = (*client.Client)(nil).WatchEvents
 	var _ func(ctx context.Context, filter client.MemberFilter) iter.Seq2[[]*client.Member, error] = (*client.Client)(nil).WatchMembers
 	var _ string = client.DefaultAddr
 	var _ time.Duration = client.DefaultTimeout
