@@ -41,11 +41,11 @@ func (f *Finder) loadTags() error {
 }
 
 // saveTagsLocked writes the tags of these members to TagsFile if they have changed.
-func (f *Finder) saveTagsLocked(names []pki.Name) {
+func (f *Finder) saveTagsLocked(saved []savedMember) {
 	all := []memberTags{}
-	for _, name := range names {
-		if tags := f.members.lastKnownTags(name); tags != nil && name != f.config.Name {
-			all = append(all, memberTags{Name: name, Tags: append([]byte{}, EncodeTags(tags)...)})
+	for _, member := range saved {
+		if member.tags != nil && member.name != f.config.Name {
+			all = append(all, memberTags{Name: member.name, Tags: append([]byte{}, EncodeTags(member.tags)...)})
 		}
 	}
 	if len(all) > 0 || f.config.Files.IsInUse(TagsFile) { // do not create an empty file
