@@ -131,7 +131,7 @@ func (p TopPage) failedRunLines() (lines []string) {
 	runs, room := p.View.FailedRuns[:min(len(p.View.FailedRuns), maxProblems)], maxProblems*max(2, (p.Height-16)/8)
 	for _, run := range runs {
 		limit := room/len(runs) - 1
-		lines = append(lines, fmt.Sprintf("%s, %s, %s:", strings.Join(run.Nodes, ", "), run.Event, run.Result))
+		lines = append(lines, fmt.Sprintf("%s, %s, %s:", term.JoinHosts(run.Nodes), run.Event, run.Result))
 		output := strings.Split(run.Output, "\n")
 		for _, line := range output[max(0, len(output)-limit):] {
 			lines = append(lines, "    "+line)

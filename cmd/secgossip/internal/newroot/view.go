@@ -56,10 +56,10 @@ func (view *View) MarkUnchanged(summary string) *View {
 func (view *View) Show(w io.Writer) {
 	fmt.Fprintf(w, "%s. The newest root key, %s, is valid until %s.\n", view.summary, view.Root[:16],
 		scalar.FormatDate(view.ExpiresAt))
-	term.WriteTable(w,
-		term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, view.Members, func(m rootkey.Member) []string {
-			return []string{term.SafeText(m.Node), term.SafeText(m.Status), m.State, term.SafeText(m.Problem)}
-		}))
+	rows := term.TableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, view.Members, func(m rootkey.Member) []string {
+		return []string{term.SafeText(m.Node), term.SafeText(m.Status), m.State, term.SafeText(m.Problem)}
+	})
+	term.WriteHostTable(w, rows, func(i int) bool { return view.Members[i].IsDone() })
 }
 
 // NewProgress returns a function that prints the progress of a member.

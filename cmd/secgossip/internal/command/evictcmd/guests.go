@@ -3,7 +3,6 @@ package evictcmd
 import (
 	"context"
 	"slices"
-	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
@@ -49,7 +48,7 @@ func (c *revokeCommand) warnOfStayingGuests(guests []string) {
 	name := c.req.GetName()
 	subject := "any identities invited by client " + name + " remain valid"
 	if len(guests) > 0 {
-		subject = "these identities invited by client " + name + " remain valid: " + strings.Join(guests, ", ")
+		subject = "these identities invited by client " + name + " remain valid: " + term.JoinHosts(guests)
 	}
 	c.e.Warn("--with-invited has no effect on a host, so {}. To evict them, run {}", subject,
 		problem.Here("secgossip evict client {1} --with-invited", name))
