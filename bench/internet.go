@@ -39,7 +39,7 @@ var conditions = []condition{
 // farRows names the results of measureTraffic and measureHealing, in their order.
 var farRows = []string{
 	"idle traffic of a host", "event, median / maximum", "rotations that succeed, median", "false failures",
-	"healing, median / maximum",
+	"rotations by a far client that succeed, median", "healing, median / maximum",
 }
 
 // A farMeasurement returns the cells of a cluster under its condition. After an error, it returns the cells so far.
@@ -140,8 +140,9 @@ func measureTraffic(ctx context.Context, s system, r *router) (cells []string, e
 		return timeFarEvents(ctx, s)
 	}
 	idle := func(ctx context.Context, _ system) (string, error) { return countIdleBytes(ctx, r) }
+	farClient := func(ctx context.Context, s system) (string, error) { return timeFarClientRotations(ctx, s, r) }
 	for _, measure := range []func(context.Context, system) (string, error){
-		idle, events, timeFarRotations, countFailures,
+		idle, events, timeFarRotations, countFailures, farClient,
 	} {
 		cell, err := measure(ctx, s)
 		if err != nil {
@@ -200,11 +201,30 @@ func timeFarEvents(ctx context.Context, s system) (string, error) {
 
 // timeFarRotations counts the rotations that remove the old key from all agents in time, without a repetition.
 func timeFarRotations(ctx context.Context, s system) (string, error) {
+	return repeatRotation(ctx, func(ctx context.Context) (time.Duration, error) {
+		begun := time.Now()
+		err := s.rotate(ctx)
+		return time.Since(begun), err
+	})
+}
+
+// timeFarClientRotations is like timeFarRotations, for whole commands of a client that is as far away as a host.
+func timeFarClientRotations(ctx context.Context, s system, r *router) (string, error) {
+	usual := r.condition.Load()
+	far := *usual
+	far.isClientFar = true
+	r.condition.Store(&far)
+	defer r.condition.Store(usual)
+	return repeatRotation(ctx, s.timeRotationCommands)
+}
+
+// repeatRotation returns the cell for farRotations calls of rotate.
+func repeatRotation(ctx context.Context, rotate func(context.Context) (time.Duration, error)) (string, error) {
 	var took []time.Duration
 	for range farRotations {
 		limited, cancel := context.WithTimeout(ctx, farPatience)
-		if begun := time.Now(); s.rotate(limited) == nil && limited.Err() == nil {
-			took = append(took, time.Since(begun))
+		if duration, err := rotate(limited); err == nil && limited.Err() == nil {
+			took = append(took, duration)
 		}
 		cancel()
 		if err := wait(ctx, farPause); err != nil {

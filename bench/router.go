@@ -36,11 +36,12 @@ type condition struct {
 	isUDPBlocked bool
 	hasSlowHost  bool // see slowDown
 	isSplit      bool // each half of the hosts reaches only itself
+	isClientFar  bool // the clients have the delay and the loss of a host
 }
 
 // router connects network namespaces through TUN devices, with round trips of 200 to 300 ms. It forwards IP packets, so
 // TCP handshakes and retransmissions take their real time. It needs no netem, which some kernels lack. The clients in
-// this process reach each host without delay or loss.
+// this process reach each host without delay or loss, unless the condition has isClientFar.
 type router struct {
 	subnet    int
 	network   *lab.Network
@@ -155,9 +156,12 @@ func (r *router) forwardPackets(from int) {
 			continue
 		}
 		arrival := time.Now()
-		if from != farHosts && to != farHosts {
+		current, isBetweenHosts := r.condition.Load(), from != farHosts && to != farHosts
+		if isBetweenHosts {
 			r.sentBytes.Add(int64(size))
-			if r.condition.Load().dropsPacket(from, to, packet[protocolOffset] == unix.IPPROTO_UDP) {
+		}
+		if isBetweenHosts || current.isClientFar {
+			if current.dropsPacket(from, to, packet[protocolOffset] == unix.IPPROTO_UDP) {
 				continue
 			}
 			roundTrip := time.Duration(200+(from+to)%5*25) * time.Millisecond

@@ -248,7 +248,24 @@ func (s *serf) rotate(ctx context.Context) error {
 			return err
 		}
 	}
-	// Serf reports success without the members that it lists as failed.
+	return s.checkAllAlive(ctx)
+}
+
+func (s *serf) timeRotationCommands(ctx context.Context) (time.Duration, error) {
+	old := s.key
+	s.key = newSerfKey()
+	begun := time.Now()
+	for _, step := range []string{"-install=" + s.key, "-use=" + s.key, "-remove=" + old} {
+		if err := s.command(ctx, true, "keys", step).Run(); err != nil {
+			return 0, err
+		}
+	}
+	took := time.Since(begun)
+	return took, s.checkAllAlive(ctx)
+}
+
+// checkAllAlive completes a rotation, because Serf reports success without the members that it lists as failed.
+func (s *serf) checkAllAlive(ctx context.Context) error {
 	alive, err := s.alive(ctx, 0)
 	if err == nil && alive < s.size() {
 		err = fmt.Errorf("the rotation covers %d of %d agents", alive, s.size())
