@@ -1,6 +1,7 @@
 package service
 
 import (
+	"context"
 	"bytes"
 	"fmt"
 	"strings"
@@ -50,7 +51,7 @@ func (b *testEnrollments) enroll(grant, name, by string) {
 func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocationTarget {
 	key := keyOf("operator")
 	return &revocationTarget{
-		verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
+		work: context.Background(), verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
 }
