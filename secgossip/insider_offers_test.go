@@ -150,9 +150,7 @@ func TestFalseOffersDelayNoMassStart(t *testing.T) {
 		for round := range uint32(60) {
 			var offer []byte
 			for _, h := range honest {
-				p := h.peer(h)
-				offer = wire.AliveReference{Node: p.Origin().Node, Sequence: p.Record.Sequence, Incarnation: 1 + round%3}.
-					Append(offer)
+				offer = h.referenceTo(h, 1+round%3).Append(offer)
 			}
 			for _, to := range liar.node.members.Peers() {
 				liar.send(c.hosts[string(to.Name)], wire.PacketAliveOffer, offer)

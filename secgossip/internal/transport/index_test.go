@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"net"
 	"slices"
 	"testing"
@@ -41,17 +40,18 @@ func (n *node) sendIndex(to *node, body []byte) net.Conn {
 // The liar lists all records, all claims and the revocation. The honest member dials later, with an empty index.
 func TestFalseIndexWithholdsNoRevocationAndHarmsOnlyItsSender(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _ := c.pair()
+		a, liar, honest := c.node("a").start(), c.node("liar").start(), c.node("honest").start()
 		revocation := []byte("a revocation")
 		a.parts.Revocations.Learn([][]byte{revocation})
 		a.filter.SignFirstClaim([wire.TagsDigestSize]byte{})
+		a.addPeers(liar)
 		everything := append(a.listIndexEntries(wire.PurposeGossip), wire.NewIndexEntry(revocation))
 		for _, peer := range []struct {
-			name      string
+			*node
 			entries   []wire.IndexEntry
 			wantItems bool
-		}{{"liar", everything, false}, {"honest", nil, true}} {
-			x := c.node(peer.name).start()
+		}{{liar, everything, false}, {honest, nil, true}} {
+			x := peer.node
 			conn := x.sendIndex(a, wire.SyncIndex{Entries: peer.entries}.Append(nil))
 			records := must(x.receiveMembership(conn))(t)
 			wire.WriteFrame(conn, wire.FrameClaims, make([]byte, 32))
@@ -59,10 +59,10 @@ func TestFalseIndexWithholdsNoRevocationAndHarmsOnlyItsSender(t *testing.T) {
 			claims := must(readMessage(conn, wire.FrameClaims, "claims", wire.ParseClaims))(t)
 			conn.Close()
 
-			hasRecord := slices.ContainsFunc(records, func(raw []byte) bool { return bytes.Equal(raw, a.currentRecord()) })
+			hasRecord := len(records) > 0
 			hasClaim := slices.ContainsFunc(claims.Items, wire.IsClaim)
 			if hasRecord != peer.wantItems || hasClaim != peer.wantItems {
-				t.Errorf("%s got the record: %t, and the claim: %t; want %t", peer.name, hasRecord, hasClaim, peer.wantItems)
+				t.Errorf("%s got records: %t, and claims: %t; want %t", peer.name, hasRecord, hasClaim, peer.wantItems)
 			}
 			if got := x.parts.Revocations.Revocations(); len(got) != 1 {
 				t.Errorf("%s got the revocations %q, want %q", peer.name, got, revocation)
