@@ -26,6 +26,10 @@ type Machine struct {
 	Protocol    uint8         // minor version that the next agent announces; 0 for the present version
 	Log         io.Writer     // standard error of the network process
 
+	// OnWithheld makes the next agent lie with offers, requests and indexes. The agent calls it for each request that it
+	// does not answer. It is nil for an honest host.
+	OnWithheld func()
+
 	// RunProgram simulates a handler. It calls begin first, and returns the code -1 if ctx has ended the program.
 	RunProgram func(ctx context.Context, p Program, begin func() error) (code int, stdout []byte, err error)
 
