@@ -42,7 +42,9 @@ func TestStartFigures(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		m.printStep("power cut", func() time.Duration { return m.startAll(func(*host) {}) })
-		m.printStep("crash of one host", m.timeCrash)
+		times := m.timeCrashes()
+		fmt.Printf("All hosts notice a crash after %v (median of %d), and at most %v.\n",
+			times[len(times)/2], len(times), slices.Max(times))
 	})
 }
 
@@ -129,11 +131,20 @@ func (m *massCluster) startAndJoin() time.Duration {
 	})
 }
 
-// timeCrash returns the time until all other hosts list a crashed host as failed. The machine refuses connections.
-func (m *massCluster) timeCrash() time.Duration {
-	others, last := m.all[:len(m.all)-1], m.all[len(m.all)-1]
-	last.stop()
-	return m.waitForAll(others, func(h *host) bool { return h.node.members.Status(last.identity.Name) == StatusFailed })
+// timeCrashes stops a third of the hosts, but at most nine, one after the other. Their machines refuse connections.
+// It returns the sorted times until all remaining hosts list a stopped host as failed.
+func (m *massCluster) timeCrashes() (times []time.Duration) {
+	for i := range min(9, max(1, len(m.all)/3)) {
+		remaining := m.all[:len(m.all)-1-i]
+		crashed := m.all[len(remaining)]
+		crashed.stop()
+		times = append(times, m.waitForAll(remaining, func(h *host) bool {
+			return h.node.members.Status(crashed.identity.Name) == StatusFailed
+		}))
+		time.Sleep(5 * time.Second)
+	}
+	slices.Sort(times)
+	return times
 }
 
 func (m *massCluster) timeSmallEvent() time.Duration {
