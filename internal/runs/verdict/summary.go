@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 )
 
@@ -81,6 +82,9 @@ type Summary struct {
 	Hint problem.Fix
 }
 
+// maxNamedHosts is the maximum number of hosts in the text of a Summary.
+const maxNamedHosts = 50
+
 // Summarize returns the result of the command for the states of hosts, which are keyed by name.
 func (c Command) Summarize(about Subject, states map[string]State) (sum Summary) {
 	hosts := make(map[*complaint][]string)
@@ -89,11 +93,12 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 			hosts[found] = append(hosts[found], node)
 		}
 	}
+	limit := maxNamedHosts / max(1, len(hosts)) // all complaints form one sentence
 	var texts []string
 	var hints []problem.Fix
 	for _, state := range slices.Sorted(maps.Values(states)) {
 		if found := table[state].complaints[c]; hosts[found] != nil {
-			fill := strings.NewReplacer("{hosts}", strings.Join(hosts[found], ", "), "{text}", about.Text)
+			fill := strings.NewReplacer("{hosts}", scalar.JoinAtMost(hosts[found], ", ", limit), "{text}", about.Text)
 			texts = append(texts, fill.Replace(found.text))
 			hints = append(hints, found.fillHint(about, hosts[found]))
 			sum.Exit = max(sum.Exit, found.exit)
