@@ -14,7 +14,7 @@ type step func(n *lab.Node)
 func (tr *trial) listSteps() []step {
 	steps := []step{
 		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
-		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed,
+		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed, tr.rotateAfterRestart,
 		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
 		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
 	}
@@ -69,6 +69,18 @@ func (tr *trial) restartUnnoticed(n *lab.Node) {
 	tr.killAgent(n)
 	tr.start(n)
 	tr.sendAndCompare(pick(tr, tr.nodes...), tr.newRequest(pick(tr, listJobs()...)))
+}
+
+// rotateAfterRestart rotates the gossip key at a keeper that has just restarted. The rotation must reach all hosts.
+func (tr *trial) rotateAfterRestart(*lab.Node) {
+	tr.startAll()
+	keeper := tr.keeper()
+	tr.killAgent(keeper)
+	tr.start(keeper)
+	var result struct{ Missing []string }
+	if exitCode, stderr := tr.call(&result, keeper.Name, keeper, "keys", "rotate"); exitCode != 0 {
+		tr.Errorf("keys rotate: got exit code %d without %q, want 0: %s", exitCode, result.Missing, stderr)
+	}
 }
 
 // reload changes all jobs of a host.
