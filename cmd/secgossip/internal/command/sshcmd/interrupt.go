@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/via"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -34,11 +35,12 @@ func (l *changeLog) recordResult(host site.Host, report site.Report, err error) 
 // visits must have finished.
 func (l *changeLog) explainInterruption(visitErr error) error {
 	var facts []string
+	names := term.JoinHostLists(l.changedHosts, l.uncertainHosts)
 	if len(l.changedHosts) > 0 {
-		facts = append(facts, "changed: "+strings.Join(l.changedHosts, ", "))
+		facts = append(facts, "changed: "+names[0])
 	}
 	if len(l.uncertainHosts) > 0 {
-		facts = append(facts, "may have changed: "+strings.Join(l.uncertainHosts, ", "))
+		facts = append(facts, "may have changed: "+names[1])
 	}
 	err := fmt.Errorf("%w; no host was changed", via.ErrInterrupted)
 	if len(facts) > 0 {
