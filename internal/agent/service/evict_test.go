@@ -51,7 +51,8 @@ func (b *testEnrollments) enroll(grant, name, by string) {
 func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocationTarget {
 	key := keyOf("operator")
 	return &revocationTarget{
-		work: context.Background(), verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
+		verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
+		work:   context.Background(),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
 }
