@@ -258,6 +258,26 @@ func (s *step) failRenewalWithClockAhead() {
 	s.recoverCluster()
 }
 
+// startExpiredByWrongClock starts a host whose renewal is due, with a clock that is past the expiry of its certificate.
+//
+// Past fault: When the clock was right again, the agent still waited for the renewal of an expired certificate.
+func (s *step) startExpiredByWrongClock() {
+	t := plainTraits(3, 1)
+	t.isAged = true
+	s.foundCluster(t)
+	h := s.members[2]
+	time.Sleep(saveTime)
+	h.cutPower()
+	s.passWeeks(1)
+	p := h.beginTrouble(wrongClock)
+	h.ClockOffset = 30 * day
+	h.startAgent()
+	time.Sleep(time.Second / 2)
+	h.ClockOffset = 0
+	p.endPeriod()
+	s.recoverCluster()
+}
+
 // restartWithEventFromFuture corrects all clocks during a restart. The stored event is not valid yet, and must not
 // count as an event without a handler.
 //
