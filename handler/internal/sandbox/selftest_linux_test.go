@@ -193,10 +193,23 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 		t.Error(err)
 	}
 	for _, trial := range p.trials() {
+		if strings.Contains(trial.description, "multipath") && !hasMultipathTCP() {
+			continue
+		}
 		if !slices.Contains(breaches[trial.layer], trial.description) {
 			t.Errorf("%s: without any layer it could not %s", trial.layer, trial.description)
 		}
 	}
+}
+
+// hasMultipathTCP reports whether the kernel creates such sockets. The setting net.mptcp.enabled can switch them off.
+func hasMultipathTCP() bool {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, unix.IPPROTO_MPTCP)
+	if err != nil {
+		return false
+	}
+	unix.Close(fd)
+	return true
 }
 
 // The Go runtime crashes if it cannot start a thread, so the trial must not lower the limit even for a moment.
