@@ -19,15 +19,18 @@ import (
 // onLoopback starts two nodes that know each other over real sockets.
 func onLoopback(t *testing.T, bindA, bindB, reachB string) (a, b *node) {
 	t.Helper()
-	c := newCluster(t, "demo")
-	a, b = c.node("a"), c.node("b")
-	for n, bind := range map[*node]string{a: bindA, b: bindB} {
-		n.network, n.addr = Host{}, netip.MustParseAddrPort(bind)
-		listener, err := n.network.Listen(n.addr)
+	// A host without IPv6 addresses can still bind [::], so try the destination too.
+	for _, address := range []string{bindA, bindB, net.JoinHostPort(reachB, "0")} {
+		listener, err := Host{}.Listen(netip.MustParseAddrPort(address))
 		if err != nil {
 			missing.Skipf(t, "no loopback of this family: %v", err)
 		}
 		listener.Close()
+	}
+	c := newCluster(t, "demo")
+	a, b = c.node("a"), c.node("b")
+	for n, bind := range map[*node]string{a: bindA, b: bindB} {
+		n.network, n.addr = Host{}, netip.MustParseAddrPort(bind)
 		n.start()
 	}
 	a.endpoints = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), a.Port())}
