@@ -73,6 +73,8 @@ func attributePairs(line string) (all []string) {
 	level, line := "INFO", strings.TrimPrefix(line, "==> ")
 	if message, ok := strings.CutPrefix(line, problem.ErrorLabel); ok {
 		level, line = "ERROR", message
+	} else if message, ok := strings.CutPrefix(line, problem.WarningLabel); ok {
+		level, line = "WARN", message
 	}
 	return []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", line}
 }

@@ -37,10 +37,13 @@ func (j journal) Write(b []byte) (int, error) {
 }
 
 // priorityOf returns the priority of a log/slog line in text or JSON format, a banner line or a command's
-// error line. It returns 0 for other lines.
+// error or warning. It returns 0 for other lines.
 func priorityOf(line []byte) byte {
 	if bytes.HasPrefix(line, []byte(problem.ErrorLabel)) {
 		return priorityError
+	}
+	if bytes.HasPrefix(line, []byte(problem.WarningLabel)) {
+		return priorityWarning
 	}
 	if bytes.HasPrefix(line, []byte("==>")) {
 		return priorityInfo

@@ -18,11 +18,12 @@ func TestLinesHaveTheirPriority(t *testing.T) {
 	fmt.Fprint(journal{&out}, "==> running\n    Cluster: 'demo'\n")
 	fmt.Fprint(journal{&out}, "secgossip: error: two problems\nthe second\n")
 	fmt.Fprint(journal{&out}, `{"time":"2026","level":"WARN","msg":"level=ERROR"}`+"\n")
+	fmt.Fprint(journal{&out}, "secgossip: web.conf is ignored\n")
 	var got []string
 	for line := range strings.Lines(out.String()) {
 		got = append(got, line[:3])
 	}
-	if want := "<7> <6> <4> <3> <6> <6> <3> <3> <4>"; strings.Join(got, " ") != want {
+	if want := "<7> <6> <4> <3> <6> <6> <3> <3> <4> <4>"; strings.Join(got, " ") != want {
 		t.Errorf("got %s, want %s for\n%s", got, want, &out)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -41,6 +42,9 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
 			}
 			file := settings.NewFiles(home, files)
 			inFile, badFile := file.Read()
+			if !check { // warnings and the final error use the log format, too
+				e.Stderr = logs.NewFormatWriter(strings.ToLower(inFile.Merge(flags).Text("log-format")), e.Stderr)
+			}
 			_, isPartial := errors.AsType[*settings.Mistakes](badFile)
 			if hint := home.OwnerHint(); hint != nil && errors.Is(badFile, keyring.ErrPermissions) {
 				badFile = problem.New(badFile, "{}", hint)
@@ -184,7 +188,6 @@ func runAgent(e *cli.Env, home homedir.Home, all settings.Settings, source agent
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	e.Stderr = logs.NewFormatWriter(all.LogFormat, e.Stderr) // the final error uses the log format, too
 	fmt.Fprintln(e.Stderr, "==> Starting secgossip agent...")
 	return agent.Run(e.Version, home, all, source, e.Stderr, signals)
 }
