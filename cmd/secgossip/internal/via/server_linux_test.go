@@ -1,0 +1,50 @@
+package via
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/site"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+)
+
+// SELinux refuses the socket to a root of the type sysadm_t. A file mode causes the same error here.
+func TestRefusedSocketIsNoStoppedAgent(t *testing.T) {
+	server := Server{Home: homedir.Home(t.TempDir())}
+	dir, err := settings.StateDirOf(server.Home)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(filepath.Dir(dir.Socket())) // the full path may be too long for a socket
+	listener, err := net.Listen("unix", filepath.Base(dir.Socket()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if err := os.Chmod(dir.Socket(), 0); err != nil {
+		t.Fatal(err)
+	}
+	runtime.LockOSThread() // the thread ends with the test
+	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3},
+		&new([2]unix.CapUserData)[0]); err != nil {
+		t.Fatal(err)
+	}
+
+	_, applyErr := server.applyFiles(t.Context(), site.Order{})
+	_, listErr := server.passTrustList(t.Context(), new(secgossipv1.TakeTrustListRequest), time.Second)
+	for step, err := range map[string]error{"apply": applyErr, "trust list": listErr} {
+		if !strings.Contains(problem.FixOf(err).String(), "SELinux") {
+			t.Errorf("%s: got %v, want an error with a hint about SELinux", step, err)
+		}
+	}
+}
