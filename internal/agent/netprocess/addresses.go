@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/host/ports"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -202,7 +203,13 @@ func portInUseError(flag string, addr netip.AddrPort) *problem.Problem {
 }
 
 func portDeniedError(flag string, addr netip.AddrPort, err error) error {
-	return problem.CannotListen.Wrap(fmt.Errorf("address %s: %w", addr, err),
+	err = fmt.Errorf("address %s: %w", addr, err)
+	// The sysctl would not help, and would take the lower ports away from other services.
+	if addr.Port() >= max(1024, ports.FirstUnprivileged()) {
+		return problem.CannotListen.Wrap(err,
+			"SELinux or AppArmor may forbid this process to listen; look for a denial in the audit log")
+	}
+	return problem.CannotListen.Wrap(err,
 		"the agent drops root privileges before it listens: specify a port above 1023 with --{}, "+
 			"or allow that port for all users: {}",
 		flag, problem.Here("sysctl net.ipv4.ip_unprivileged_port_start={1}", addr.Port()))

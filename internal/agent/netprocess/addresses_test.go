@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -145,5 +147,14 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	check(t, listener.Close())
 	if err := <-accepted; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("after the end: %v", err)
+	}
+}
+
+func TestOnlyALowPortGetsTheHintAboutTheSysctl(t *testing.T) {
+	for address, want := range map[string]string{"[::]:443": "ip_unprivileged_port_start=443", "[::]:65000": "SELinux"} {
+		err := portDeniedError("bind", netip.MustParseAddrPort(address), syscall.EACCES)
+		if got := problem.FixOf(err).String(); !strings.Contains(got, want) {
+			t.Errorf("%s: got the hint %q, want %q", address, got, want)
+		}
 	}
 }
