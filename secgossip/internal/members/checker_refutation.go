@@ -76,8 +76,8 @@ func (r *refutation) answerSuspicion(from pki.Name, m guard.Message, now time.Ti
 // checkRefutation reports whether memberlist has sent no refutation within refuteTimeout (overdue), or still has
 // time for it (open).
 //
-// Under load, memberlist's queue can drop one of two messages of equal length, even before it was sent.
-// memberlist does not refute the same suspicion again.
+// memberlist's queue sends newer messages first, so a burst can delay a refutation for seconds. memberlist does not
+// refute the same suspicion again.
 func (r *refutation) checkRefutation(now time.Time) (overdue, open bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

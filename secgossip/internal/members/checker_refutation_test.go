@@ -31,7 +31,7 @@ func TestSuspicionOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 	})
 }
 
-// Threat C02: memberlist refutes a suspicion only once, and its queue may drop the refutation. The node then
+// Threat C02: memberlist refutes a suspicion only once, and its queue may delay the refutation. The node then
 // announces again that it is alive.
 func TestUnsentRefutationIsRepeated(t *testing.T) {
 	inBubble(t, "ab", func(t *testing.T, c *cluster) {
