@@ -89,8 +89,8 @@ const targetsTimeout = 5 * time.Second
 var ErrChoosing = fmt.Errorf("selecting the target members took more than %v: use fewer or simpler tag filters",
 	targetsTimeout)
 
-// Targets returns the sorted names of the live members that isFor selects. absent holds the selected members
-// that have failed or are away, followed by the other names in named that are not alive.
+// Targets returns the sorted names of the live or awaited members that isFor selects. absent holds the selected
+// members that have failed or are away, followed by the other names in named that are not alive.
 //
 // If this node has never received all tags of a member that is down, the member counts as selected by each tag filter.
 func (l *List) Targets(
@@ -108,7 +108,7 @@ func (l *List) Targets(
 		}
 		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.hasAbsentWithUnknownTags(pki.Name(m.Name))
 		switch {
-		case m.Status.IsLive():
+		case m.Status.IsLive() || l.IsAwaited(pki.Name(m.Name)):
 			alive[m.Name] = true
 			if mayMatch || isFor(m.Name, tags) {
 				live = append(live, m.Name)
