@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -317,6 +318,7 @@ func TestTagFilterSelectsAnAbsentMemberUnlessItsTagsAreKnown(t *testing.T) {
 				h.stop()
 				h.start()
 			}
+			time.Sleep(members.StartupSyncPeriod) // until then, a lone host counts stopped members as awaited
 		}
 	})
 }
