@@ -105,6 +105,48 @@ func TestStoredValuesAreNotCurrentUntilTheyAreCompared(t *testing.T) {
 	})
 }
 
+func TestKeeperThatStoppedLastComparesItsValues(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, k, d := c.startWithSecondKeeper()
+		alice := c.client("alice", "event:*")
+		alice.setValue(a, "deploy", "v1")
+		for _, h := range []*host{k, d, a} {
+			if err := h.node.LeaveToReturn(); err != nil {
+				t.Fatal(err)
+			}
+			h.stop()
+			c.settle()
+		}
+		k.start()
+		alice.setValue(k, "deploy", "v2")
+		a.restartFar()
+		for !a.node.HasCurrentValues() {
+			time.Sleep(time.Millisecond)
+		}
+		c.wantValues("as soon as the values are current", "deploy=v2", a)
+	})
+}
+
+func TestKeeperWithoutMembersHasCurrentValuesAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		c.client("alice", "event:*").setValue(a, "deploy", "v1")
+		for _, h := range []*host{b, d} {
+			if err := h.node.Leave(); err != nil {
+				t.Fatal(err)
+			}
+			h.stop()
+			c.settle()
+		}
+		a.stop()
+		a.start()
+		time.Sleep(time.Second)
+		if !a.node.HasCurrentValues() {
+			t.Error("the values are not current after 1 s, although all other hosts have left for good")
+		}
+	})
+}
+
 func TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

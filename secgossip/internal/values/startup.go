@@ -2,9 +2,11 @@ package values
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 const (
@@ -37,8 +39,8 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 				return
 			}
 			retryTick = time.After(syncPause)
-		case hasValues && len(x.config.Members.ExpectedNames()) == 0 && x.IsKeeper():
-			return // this host is the whole cluster
+		case hasValues && x.isWholeCluster() && x.IsKeeper():
+			return
 		case hasPeers && !isAnnounced:
 			isAnnounced = true
 			x.announceSoon()
@@ -50,6 +52,12 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// isWholeCluster reports whether all other members are gone. A stopped member may have returned, and have newer values.
+func (x *Exchange) isWholeCluster() bool {
+	isAway := func(m members.Member) bool { return m.State == members.StateAway }
+	return len(x.config.Members.ExpectedNames()) == 0 && !slices.ContainsFunc(x.config.Members.All(), isAway)
 }
 
 func (x *Exchange) markStartupSyncDone() {
