@@ -147,6 +147,25 @@ func TestKeeperWithoutMembersHasCurrentValuesAtOnce(t *testing.T) {
 	})
 }
 
+func TestOnlyKeeperThatStoppedLastHasCurrentValuesAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		c.client("alice", "event:*").setValue(a, "deploy", "v1")
+		for _, h := range []*host{b, d, a} {
+			if err := h.node.LeaveToReturn(); err != nil {
+				t.Fatal(err)
+			}
+			h.stop()
+			c.settle()
+		}
+		a.start()
+		time.Sleep(time.Second)
+		if !a.node.HasCurrentValues() {
+			t.Error("the values are not current after 1 s, although no other keeper can have changed them")
+		}
+	})
+}
+
 func TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

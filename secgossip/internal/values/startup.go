@@ -54,9 +54,9 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 	}
 }
 
-// isWholeCluster reports whether all other members are gone. A stopped member may have returned, and have newer values.
+// isWholeCluster reports whether all other members have left. A stopped keeper may have returned and accepted a value.
 func (x *Exchange) isWholeCluster() bool {
-	isAway := func(m members.Member) bool { return m.State == members.StateAway }
+	isAway := func(m members.Member) bool { return m.Keeper && m.State == members.StateAway }
 	return len(x.config.Members.ExpectedNames()) == 0 && !slices.ContainsFunc(x.config.Members.All(), isAway)
 }
 
