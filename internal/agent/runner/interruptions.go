@@ -37,7 +37,7 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 		p.outcomes.Change(stored.id, func(o *outcome.Outcome) { *o = stored.value })
 		if stored.value.WaitingCount > 0 {
 			p.interruptions[stored.id] = interruption{stored.value.WaitingCount, stored}
-			p.setActiveLocked(stored.id, activeEvent{hasBegun: stored.hasBegun})
+			p.setActiveLocked(stored.id, activeEvent{handlers: stored.handlers, hasBegun: stored.hasBegun})
 		}
 		stored.value.HasBegun = stored.hasBegun
 		outcomes = append(outcomes, link.Outcome{Event: stored.id, Now: stored.value})
