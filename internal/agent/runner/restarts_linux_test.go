@@ -122,8 +122,6 @@ func findKnownGap(r restart, found mistake, state verdict.State) string {
 		return "the runner does not receive an event without jobs"
 	case state == verdict.Interrupted && r.jobs == string(queued) && r.storedOutcome().hasBegun:
 		return "a program that could not be executed counts as begun"
-	case state == verdict.Interrupted && r.journalKind == "lost" && isJobRemoved:
-		return "an unknown outcome counts as a run"
 	case state == verdict.Done && isJobRemoved && r.outcome == "":
 		return "a delivery ignores the run of a removed job"
 	}
