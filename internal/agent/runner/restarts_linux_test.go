@@ -122,8 +122,8 @@ func findKnownGap(r restart, found mistake, state verdict.State) string {
 		return "the runner does not receive an event without jobs"
 	case state == verdict.Interrupted && r.jobs == string(queued) && r.storedOutcome().hasBegun:
 		return "a program that could not be executed counts as begun"
-	case state == verdict.Done && isJobRemoved && r.outcome == "":
-		return "a delivery ignores the run of a removed job"
+	case state == verdict.Done && r.journalKind == "old" && isJobRemoved && r.outcome == "":
+		return "an old journal shows a run only for a known job and client"
 	}
 	return ""
 }
