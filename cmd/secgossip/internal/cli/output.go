@@ -8,8 +8,6 @@ import (
 	"io"
 	"io/fs"
 
-	xterm "golang.org/x/term"
-
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -63,17 +61,7 @@ func (e *Env) Warn(text string, args ...any) {
 }
 
 // OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
-func (e *Env) OutputWidth() int {
-	fd, ok := term.TerminalOf(e.Stdout)
-	if !ok {
-		return 0
-	}
-	width, _, err := xterm.GetSize(fd)
-	if err != nil {
-		return 0
-	}
-	return width
-}
+func (e *Env) OutputWidth() int { return term.ColumnsOf(e.Stdout) }
 
 // WriteNewFile creates a file with the given text. It returns an error if the file exists.
 func WriteNewFile(path, text string, mode fs.FileMode) error {

@@ -40,3 +40,16 @@ func TerminalOf(stream any) (fd int, ok bool) {
 	fd = int(file.Fd())
 	return fd, xterm.IsTerminal(fd)
 }
+
+// ColumnsOf returns the width of the terminal of a stream, or 0 if the stream is not a terminal.
+func ColumnsOf(stream any) int {
+	fd, ok := TerminalOf(stream)
+	if !ok {
+		return 0
+	}
+	columns, _, err := xterm.GetSize(fd)
+	if err != nil {
+		return 0
+	}
+	return columns
+}
