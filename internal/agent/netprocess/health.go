@@ -6,6 +6,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/private"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -20,7 +21,7 @@ func (p *process) reportHealth(l *link.Link) {
 	last := new(link.Health)
 	var lastCheck, lastReport time.Time
 	for now := range pace.TickFromNow(p.ctx, healthCheckInterval) {
-		alive := p.countLiveMembers()
+		alive := private.Get(p.node).CountLiveMembers()
 		if alive == last.AliveCount && now.Sub(lastCheck) < problemCheckInterval {
 			continue
 		}
@@ -34,15 +35,6 @@ func (p *process) reportHealth(l *link.Link) {
 			last, lastReport = report, now
 		}
 	}
-}
-
-func (p *process) countLiveMembers() (count int) {
-	for _, member := range p.node.Members() {
-		if member.Status.IsLive() {
-			count++
-		}
-	}
-	return count
 }
 
 func (p *process) healthReport(aliveCount int) *link.Health {

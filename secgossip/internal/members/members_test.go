@@ -49,6 +49,20 @@ func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 	})
 }
 
+func TestSummaryOmitsMembersThatAreNotLive(t *testing.T) {
+	inLab(t, func(t *testing.T, l lab) {
+		l.notifyLeave("b")
+		time.Sleep(time.Minute)
+		l.notifyJoin("b")
+		joined := time.Now()
+		time.Sleep(time.Minute)
+		l.notifyLeave("d")
+		if count, lastJoin := l.SummarizeLive(); count != 2 || !lastJoin.Equal(joined) {
+			t.Errorf("got %d members and the join %v, want 2 and %v", count, lastJoin, joined)
+		}
+	})
+}
+
 // An evicted member stops answering at once. So memberlist may report its failure while the eviction is being
 // reported.
 func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
