@@ -56,6 +56,19 @@ func TestSessionLogsInAgainOnlyAfterALostConnection(t *testing.T) {
 	}
 }
 
+// During the authentication, ssh waits for the server only as long as the product of the two options.
+func TestSessionWaitsTwoMinutesForTheApprovalOfALogin(t *testing.T) {
+	s, _ := newMockSession(t, "answer a")
+	host, err := s.Connect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, want := strings.Join(host.ssh.Args, " "), "-o ServerAliveInterval=20 -o ServerAliveCountMax=6"
+	if !strings.Contains(got, want) {
+		t.Errorf("got %.300s, want %s", got, want)
+	}
+}
+
 func TestInspectionRevealsAWrongClock(t *testing.T) {
 	for seconds, want := range map[string]string{
 		fmt.Sprint(time.Now().Unix()):                 "<nil>",
