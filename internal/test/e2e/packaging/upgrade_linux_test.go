@@ -153,7 +153,7 @@ func TestUpgradeReportsNoFalseSuccess(t *testing.T) {
 	f.run(0, upgrade+debLogin, "upgraded from")
 
 	f.rpm.Write("etc/secgossip/config.d/wrong.yaml", "no-such-setting: 1\n", 0o644)
-	f.run(1, upgrade+rpmLogin, "its settings contain an error", "nothing was changed")
+	f.run(1, upgrade+rpmLogin, "it would not start again", "nothing was changed")
 
 	// The same mistake appears after the check of the settings.
 	f.rpm.MustRun("mv", "/etc/secgossip/config.d/wrong.yaml", "/etc")
