@@ -1,6 +1,10 @@
 package via
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -45,6 +49,30 @@ func TestRefusedSocketIsNoStoppedAgent(t *testing.T) {
 	for step, err := range map[string]error{"apply": applyErr, "trust list": listErr} {
 		if !strings.Contains(problem.FixOf(err).String(), "SELinux") {
 			t.Errorf("%s: got %v, want an error with a hint about SELinux", step, err)
+		}
+	}
+}
+
+func TestFoundClusterCreatesNoKeyInTheHomeOfItsOwnHost(t *testing.T) {
+	server := Server{Home: homedir.Home(t.TempDir())}
+	described, err := server.takeStep(t.Context(), request{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	line, _ := json.Marshal(described)
+	requests, input := io.Pipe()
+	defer input.Close()
+	go io.Copy(io.Discard, requests)
+	host := &Host{commandCtx: t.Context(), input: input, lines: newLineReader(bytes.NewReader(line))}
+	if _, err := host.callHost(request{}); err != nil {
+		t.Fatal(err)
+	}
+	errAsked := errors.New("asked for the passphrase")
+	ask := func() ([]byte, error) { return nil, errAsked }
+	for home, want := range map[homedir.Home]error{server.Home: ErrSharedHome, server.Home + "-laptop": errAsked} {
+		_, err := Laptop{home, host}.FoundCluster(t.Context(), homedir.InitRequest{}, Setup{}, ask, ask)
+		if !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", home, err, want)
 		}
 	}
 }
