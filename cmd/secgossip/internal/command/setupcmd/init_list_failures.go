@@ -24,6 +24,10 @@ func (s *listSetup) checkHostsAreReady() error {
 		return problem.New(err, "check that {} has your own logins for them. If a host is only slow, raise --timeout",
 			s.path)
 	}
+	hasOtherError := func(h *listedHost) bool { return h.hasFailed() && !errors.Is(h.err, via.ErrOtherKey) }
+	if !slices.ContainsFunc(s.hosts, hasOtherError) {
+		return exitError{err.Error(), session.ExitUsage} // as if a later step had compared the keys
+	}
 	return err
 }
 
