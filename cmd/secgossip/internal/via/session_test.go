@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +67,21 @@ func TestSessionWaitsTwoMinutesForTheApprovalOfALogin(t *testing.T) {
 	got, want := strings.Join(host.ssh.Args, " "), "-o ServerAliveInterval=20 -o ServerAliveCountMax=6"
 	if !strings.Contains(got, want) {
 		t.Errorf("got %.300s, want %s", got, want)
+	}
+}
+
+func TestLoginOffersOnlyAConnectionThatOutlivesIt(t *testing.T) {
+	for persist, want := range map[string]bool{"no": true, "600": false} {
+		installPrograms(t, map[string]string{"ssh": `test $1 = -G && { echo controlpersist ` + persist + `; exit; }
+			echo ` + greeting + `; read -r request; echo {}`})
+		host, err := Connect(t.Context(), Login{Destination: "web"}, time.Second, &prompt.Prompter{Stderr: io.Discard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+		if got := slices.Contains(host.ssh.Args, "ControlMaster=no"); got != want {
+			t.Errorf("ControlPersist %s: ControlMaster=no is passed: %t, want %t", persist, got, want)
+		}
 	}
 }
 
