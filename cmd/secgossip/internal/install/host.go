@@ -68,7 +68,7 @@ type facts struct {
 	system, processor string // as uname prints them
 	manager           string // deb, rpm or empty
 	form              string // deb, rpm or tar; empty without an installation
-	isIncomplete      bool   // dpkg was interrupted
+	isIncomplete      bool   // dpkg was interrupted, or the program has no unit
 	version           string // of the installed program
 	installedHash     string
 	localHash         string // of /usr/local/bin/secgossip, if that file overrides a deb or rpm
