@@ -67,7 +67,7 @@ func TestAListOfGrantsHasOneOrder(t *testing.T) {
 // everyNeed holds one required grant for each verb.
 var everyNeed = []Grant{
 	"members:read", "monitor", "event:deploy", "query:deploy", "answer:deploy", "keys:read", "keys:rotate", "node:tags", "node:join",
-	"node:leave", "node:evict", "token:mint", "enroll:mint", "admin",
+	"node:leave", "node:evict", "token:mint", "enroll:mint", "audit:read", "admin",
 }
 
 // The table lists the elements of everyNeed that each grant allows.
@@ -96,6 +96,7 @@ func TestEachGrantAllowsOnlyItsOwnAction(t *testing.T) {
 		{"node:evict", []Grant{"node:evict"}},
 		{"token:mint", []Grant{"token:mint"}},
 		{"enroll:mint", []Grant{"enroll:mint"}},
+		{"audit:read", []Grant{"audit:read"}},
 		{"admin", everyNeed},
 	} {
 		for _, need := range everyNeed {

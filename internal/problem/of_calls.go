@@ -16,7 +16,7 @@ var (
 		Fix: Do("specify a keeper with --rpc-addr. To find the acting keeper, run {}", Here("secgossip status")),
 	})
 	OldAgentForHosts = OldAgent.withWording(Declaration{
-		Fix: Do("that agent is too old to invite several hosts at once. Upgrade it, or omit --hosts"),
+		Fix: Do("that agent is too old for --hosts, or for one of the grants. Upgrade it, or omit that flag"),
 	})
 	OldAgentForPayload = OldAgent.withWording(Declaration{
 		Fix: Do("together, the payload and this client's grants are too long for that agent. Upgrade all hosts, " +

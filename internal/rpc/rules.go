@@ -51,8 +51,8 @@ func Rules() map[string]rpcauth.Rule {
 		secgossipv1connect.AgentServiceRenewClientProcedure:     {Anyone: true, Mutates: true},
 		secgossipv1connect.AgentServiceFetchTrustProcedure:      {Anyone: true},
 
-		secgossipv1connect.AgentServiceListEnrollmentsProcedure:  reads(rpcauth.Admin),
-		secgossipv1connect.AgentServiceListAuditRecordsProcedure: reads(rpcauth.Admin),
+		secgossipv1connect.AgentServiceListEnrollmentsProcedure:  reads(rpcauth.AuditRead),
+		secgossipv1connect.AgentServiceListAuditRecordsProcedure: reads(rpcauth.AuditRead),
 		secgossipv1connect.AgentServiceSyncAuditLogProcedure:     reads(rpcauth.Admin),
 	}
 }

@@ -17,12 +17,17 @@ import (
 // MaxSize is the maximum size of an encoded list in bytes. It holds about 8,000 identities with typical names.
 const MaxSize = 1 << 20
 
+// encodedAuditRead stands for rpcauth.AuditRead in an encoded list, because an earlier version refuses a whole list
+// with an unknown grant. No query has this name. Both texts have the same length, so that encodedSize stays exact.
+const encodedAuditRead rpcauth.Grant = "query:_log"
+
 // Encode returns the enrollments in CBOR, each with a 2-byte length prefix. If they exceed MaxSize, it omits
 // the enrollments that expire first.
 func (l List) Encode() (raw []byte, err error) {
 	all := make(map[int][]byte, len(l))
 	size := 0
 	for i, enrollment := range l {
+		enrollment.Grants = replaceGrant(enrollment.Grants, rpcauth.Grant(rpcauth.AuditRead), encodedAuditRead)
 		if all[i], err = cose.Marshal(enrollment); err != nil {
 			return nil, err
 		}
@@ -65,9 +70,22 @@ func Parse(raw []byte) (l List, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("enrollment %d: %w", len(l), err)
 		}
+		enrollment.Grants = replaceGrant(enrollment.Grants, encodedAuditRead, rpcauth.Grant(rpcauth.AuditRead))
 		l, raw = append(l, enrollment), raw[size:]
 	}
 	return l, nil
+}
+
+// replaceGrant returns grants with to in place of from, in the order of mergeWith. It does not modify its argument.
+func replaceGrant(grants []rpcauth.Grant, from, to rpcauth.Grant) []rpcauth.Grant {
+	i := slices.Index(grants, from)
+	if i < 0 {
+		return grants
+	}
+	grants = slices.Clone(grants)
+	grants[i] = to
+	slices.Sort(grants)
+	return slices.Compact(grants)
 }
 
 // maxEnd is the end of the year 9999, in seconds since 1970.

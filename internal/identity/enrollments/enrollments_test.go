@@ -130,6 +130,25 @@ func TestBookIsTheSameAfterARestart(t *testing.T) {
 	}
 }
 
+// An earlier version refuses a list with an unknown grant, and then cannot evict invited clients.
+func TestEncodedListHasNoGrantThatEarlierVersionsRefuse(t *testing.T) {
+	withGrants := func(grants ...rpcauth.Grant) List {
+		auditor := client("eve", "alice", 0)
+		auditor.Grants = grants
+		return List{auditor}
+	}
+	list := withGrants("audit:read", "members:read", "query:_witness")
+	raw, err := list.Encode()
+	// Keepers compare digests, so the bytes must equal those that an earlier version encodes after a merge.
+	want, _ := withGrants("members:read", "query:_log", "query:_witness").Encode()
+	if err != nil || !slices.Equal(raw, want) || len(raw) != list.encodedSize() {
+		t.Errorf("got %q and %v, want %q with %d bytes", raw, err, want, list.encodedSize())
+	}
+	if parsed, err := Parse(raw); err != nil || !cmp.Equal(parsed, list) {
+		t.Errorf("parsed %v and %v, want %v", parsed, err, list)
+	}
+}
+
 func TestOversizedListKeepsLatestExpiries(t *testing.T) {
 	var all []Enrollment
 	for i := range 20_000 {

@@ -479,9 +479,9 @@ type AgentServiceClient interface {
 	// agent. Grant: enroll:mint or token:mint.
 	ListInvitations(context.Context, *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error)
 	// ListEnrollments returns the hosts and clients that all keepers have issued. It must run on a
-	// keeper. Grant: admin.
+	// keeper. Grant: audit:read.
 	ListEnrollments(context.Context, *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error)
-	// ListAuditRecords returns the latest records of this agent's audit log. Grant: admin.
+	// ListAuditRecords returns the latest records of this agent's audit log. Grant: audit:read.
 	ListAuditRecords(context.Context, *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error)
 	// SyncAuditLog returns when the audit log on disk has the records of all earlier calls.
 	// Grant: admin.
@@ -733,9 +733,9 @@ type AgentServiceHandler interface {
 	// agent. Grant: enroll:mint or token:mint.
 	ListInvitations(context.Context, *v1.ListInvitationsRequest) (*v1.ListInvitationsResponse, error)
 	// ListEnrollments returns the hosts and clients that all keepers have issued. It must run on a
-	// keeper. Grant: admin.
+	// keeper. Grant: audit:read.
 	ListEnrollments(context.Context, *v1.ListEnrollmentsRequest) (*v1.ListEnrollmentsResponse, error)
-	// ListAuditRecords returns the latest records of this agent's audit log. Grant: admin.
+	// ListAuditRecords returns the latest records of this agent's audit log. Grant: audit:read.
 	ListAuditRecords(context.Context, *v1.ListAuditRecordsRequest) (*v1.ListAuditRecordsResponse, error)
 	// SyncAuditLog returns when the audit log on disk has the records of all earlier calls.
 	// Grant: admin.
