@@ -18,7 +18,7 @@ import (
 const MaxSize = 1 << 20
 
 // encodedAuditRead stands for rpcauth.AuditRead in an encoded list, because an earlier version refuses a whole list
-// with an unknown grant. No query has this name. Both texts have the same length, so that encodedSize stays exact.
+// with an unknown grant. No query has this name. Both texts have the same length, so that encodedSize is never too low.
 const encodedAuditRead rpcauth.Grant = "query:_log"
 
 // Encode returns the enrollments in CBOR, each with a 2-byte length prefix. If they exceed MaxSize, it omits
@@ -27,6 +27,9 @@ func (l List) Encode() (raw []byte, err error) {
 	all := make(map[int][]byte, len(l))
 	size := 0
 	for i, enrollment := range l {
+		// Parse would turn a real grant with this text into audit:read, and `invite --again` would then issue that.
+		enrollment.Grants = slices.DeleteFunc(slices.Clone(enrollment.Grants),
+			func(g rpcauth.Grant) bool { return g == encodedAuditRead })
 		enrollment.Grants = replaceGrant(enrollment.Grants, rpcauth.Grant(rpcauth.AuditRead), encodedAuditRead)
 		if all[i], err = cose.Marshal(enrollment); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package enrollments
 
 import (
+	"bytes"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -140,12 +141,22 @@ func TestEncodedListHasNoGrantThatEarlierVersionsRefuse(t *testing.T) {
 	list := withGrants("audit:read", "members:read", "query:_witness")
 	raw, err := list.Encode()
 	// Keepers compare digests, so the bytes must equal those that an earlier version encodes after a merge.
-	want, _ := withGrants("members:read", "query:_log", "query:_witness").Encode()
+	want, _ := withGrants("members:read", "query:_lot", "query:_witness").Encode()
+	want = bytes.Replace(want, []byte("query:_lot"), []byte("query:_log"), 1)
 	if err != nil || !slices.Equal(raw, want) || len(raw) != list.encodedSize() {
 		t.Errorf("got %q and %v, want %q with %d bytes", raw, err, want, list.encodedSize())
 	}
 	if parsed, err := Parse(raw); err != nil || !cmp.Equal(parsed, list) {
 		t.Errorf("parsed %v and %v, want %v", parsed, err, list)
+	}
+}
+
+func TestEncodingGivesNoClientTheAuditGrant(t *testing.T) {
+	guest := client("guest", "alice", 0)
+	guest.Grants = []rpcauth.Grant{"members:read", "query:_log"}
+	raw, _ := List{guest}.Encode()
+	if parsed, err := Parse(raw); err != nil || !slices.Equal(parsed[0].Grants, guest.Grants[:1]) {
+		t.Errorf("parsed %v and %v, want only members:read", parsed, err)
 	}
 }
 
