@@ -24,6 +24,16 @@ func (f Filter) Matches(r Record) bool {
 		(f.Action == "" || f.Action == r.Action) && (!f.IsRefused || r.Result != "")
 }
 
+// Begin returns the time of the oldest stored record, or the zero time if that record is unreadable.
+func (l *Log) Begin() time.Time {
+	names, _ := listLogFiles(l.config.Dir) // Search returns the errors
+	if len(names) == 0 {
+		return time.Time{}
+	}
+	end, _ := scanFileEnd(filepath.Join(l.config.Dir, names[0]))
+	return end.firstRecord.Time
+}
+
 // Search returns the latest limit records that f selects, oldest first. It includes the records that wait for the disk,
 // and omits checkpoints and the heads of other logs. isCut reports whether older records match too. Search verifies the
 // chain within each file that it reads.
