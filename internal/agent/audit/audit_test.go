@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -400,10 +401,44 @@ func TestSearchReturnsTheLatestRecordsIncludingQueuedOnes(t *testing.T) {
 	l.Add(Record{Action: "event", Actor: "ops", Name: "deploy-queued"})
 	l.Add(Record{Action: "event", Actor: "other", Name: "deploy-other"})
 	for limit, wantCut := range map[int]bool{2: true, 21: false} {
-		found, isCut, err := l.Search(Filter{By: "ops", Name: "deploy-*"}, limit)
+		found, isCut, err := l.Search(t.Context(), Filter{By: "ops", Name: "deploy-*"}, limit)
 		if err != nil || isCut != wantCut || len(found) != limit || found[limit-2].Name != "deploy-19" ||
 			found[limit-1].Name != "deploy-queued" {
 			t.Errorf("got %v, cut: %t, %v; want the latest %d records, cut: %t", found, isCut, err, limit, wantCut)
 		}
+	}
+}
+
+// stepContext calls step whenever a search checks for its cancellation, which happens after each record.
+type stepContext struct {
+	context.Context
+	step func()
+}
+
+func (c stepContext) Err() error {
+	c.step()
+	return c.Context.Err()
+}
+
+func TestSearchOfOlderFilesBlocksNoWriteAndEndsWithItsCaller(t *testing.T) {
+	const total = 15_000 // fills more than two files
+	l := openTestLog(t, writeRecords(t, total))
+	defer l.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	steps := 0
+	_, _, err := l.Search(stepContext{ctx, func() {
+		if steps++; steps != total-2000 {
+			return
+		}
+		cancel()
+		if !l.writeMu.TryLock() {
+			t.Error("a search of an older file blocks Flush")
+			return
+		}
+		l.writeMu.Unlock()
+	}}, Filter{By: "nobody"}, 1)
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v after %d records, want a cancellation", err, steps)
 	}
 }

@@ -1,10 +1,14 @@
 package audit
 
 import (
+	"context"
 	"crypto/ed25519"
+	"errors"
+	"io/fs"
 	"path"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -37,14 +41,16 @@ func (l *Log) Begin() time.Time {
 // Search returns the latest limit records that f selects, oldest first. It includes the records that wait for the disk,
 // and omits checkpoints and the heads of other logs. isCut reports whether older records match too. Search verifies the
 // chain within each file that it reads.
-func (l *Log) Search(f Filter, limit int) (found []Record, isCut bool, err error) {
+//
+// Search blocks Flush only while it reads the latest file, so that a client with audit:read cannot delay the records.
+func (l *Log) Search(ctx context.Context, f Filter, limit int) (found []Record, isCut bool, err error) {
 	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	resumeWrites := sync.OnceFunc(l.writeMu.Unlock)
+	defer resumeWrites()
 	isSkipped := func(r Record) bool { return r.Checkpoint != nil || r.Witness != nil || !f.Matches(r) }
 	l.mu.Lock()
-	found = slices.Clone(l.queue)
+	queued := slices.Clone(l.queue)
 	l.mu.Unlock()
-	found = slices.DeleteFunc(found, isSkipped)
 	key, _ := l.config.SigningKey.Public().(ed25519.PublicKey)
 	names, err := listLogFiles(l.config.Dir)
 	for _, name := range slices.Backward(names) {
@@ -52,13 +58,19 @@ func (l *Log) Search(f Filter, limit int) (found []Record, isCut bool, err error
 		_, err = readLogFile(filepath.Join(l.config.Dir, name), Head{}, true, key, l.config.Cluster,
 			func(r Record, _ Hash) error {
 				records = append(records, r)
-				return nil
+				return ctx.Err()
 			})
+		resumeWrites() // older files do not change
 		isOlder := len(records) > 0 && records[0].Time.Before(f.Since)
 		found = append(slices.DeleteFunc(records, isSkipped), found...)
+		if errors.Is(err, fs.ErrNotExist) { // Flush has removed the oldest file meanwhile
+			err, isOlder = nil, true
+		}
 		if err != nil || isOlder || len(found) > limit {
 			break
 		}
 	}
+	resumeWrites()
+	found = append(found, slices.DeleteFunc(queued, isSkipped)...)
 	return found[max(0, len(found)-limit):], len(found) > limit, err
 }
