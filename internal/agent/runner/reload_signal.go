@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -42,34 +41,24 @@ func recordReload() (done func(ReloadResult, error) error) {
 	if dir == "" {
 		return func(ReloadResult, error) error { return nil }
 	}
+	path := filepath.Join(dir, reloadFile)
 	record := reloadRecord{StartedAt: time.Now()}
-	begun := record.write(dir)
+	begun := disk.WriteJSON(path, record)
 	return func(out ReloadResult, err error) error {
 		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
 			record.Hint = problem.FixOf(err).String()
 		}
-		return errors.Join(begun, record.write(dir))
+		return errors.Join(begun, disk.WriteJSON(path, record))
 	}
-}
-
-func (r reloadRecord) write(dir string) error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return disk.Write(filepath.Join(dir, reloadFile), text)
 }
 
 // lastReload reads reloadFile. It returns the zero record if there was no reload yet.
 func lastReload(dir string) (r reloadRecord, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, reloadFile))
+	err = disk.ReadJSON(filepath.Join(dir, reloadFile), &r)
 	if errors.Is(err, os.ErrNotExist) {
 		return r, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &r)
 	}
 	return r, err
 }

@@ -91,7 +91,7 @@ func (r RootDir) EndEmergency() error {
 // the plan omits also leave the progress of an earlier command, so that no rotation lists them again.
 func (r *Recovery) StoreEmergency(command []string) error {
 	emergency := Emergency{ID: r.stolenID, StartedAt: r.startedAt, Command: command}
-	if err := writeTheftRecord(r.home.filePath(fileEmergency), &emergency); err != nil {
+	if err := disk.WriteJSON(r.home.filePath(fileEmergency), &emergency); err != nil {
 		return err
 	}
 	if r.progress == nil {
@@ -118,12 +118,4 @@ func readTheftRecord[Record Emergency | StolenRoot](path string) (*Record, error
 			"remove that file, and evict the stolen laptop again. Pass a date or a time to --since, not a duration")
 	}
 	return record, nil
-}
-
-func writeTheftRecord[Record Emergency | StolenRoot](path string, record *Record) error {
-	text, err := json.Marshal(record)
-	if err != nil {
-		return err
-	}
-	return disk.Write(path, text)
 }

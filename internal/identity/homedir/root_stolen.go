@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/rootplan"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -53,7 +54,7 @@ func (s *StolenRoot) KeepsIssuer(id cose.KeyID) bool {
 
 // StoreStolenRoot stores the progress after the theft of the root key.
 func (r RootDir) StoreStolenRoot(stolen *StolenRoot) error {
-	return writeTheftRecord(r.home.filePath(fileStolenRoot), stolen)
+	return disk.WriteJSON(r.home.filePath(fileStolenRoot), stolen)
 }
 
 // IsNewestIn reports whether the stolen root key has no successor in trust.
