@@ -129,7 +129,7 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 		away.Ask = func(ctx context.Context, request []byte) ([]byte, error) {
 			return AskToReturn(ctx, config, []string{b.h.addr.String()}, request)
 		}
-		if !away.RenewWithRetries(t.Context()) {
+		if !away.RenewWhile(t.Context(), away.IsDue) {
 			t.Fatal("it gets no certificate")
 		}
 		config.Keyring.Keyring().Destroy()

@@ -201,7 +201,7 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 		away.Trust, away.Ask = away.h.node.config.Trust, func(ctx context.Context, request []byte) ([]byte, error) {
 			return AskToReturn(ctx, config, []string{n.addr.String()}, request)
 		}
-		if !away.RenewWithRetries(t.Context()) || away.renewalCount.Load() != 1 {
+		if !away.RenewWhile(t.Context(), away.IsDue) || away.renewalCount.Load() != 1 {
 			t.Error("d gets no certificate by way of the newcomer")
 		}
 		config.Keyring.Keyring().Destroy()

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // mistakenFolders lists the folders of a home where users put programs or settings by mistake.
@@ -20,7 +22,7 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 		return nil
 	}
 	isRead := func(path string) bool {
-		return slices.ContainsFunc(f.paths, func(other string) bool { return isSameFile(path, other) })
+		return slices.ContainsFunc(f.paths, func(other string) bool { return disk.IsSameFile(path, other) })
 	}
 	for _, folder := range mistakenFolders {
 		dir := filepath.Join(string(f.home), folder)
@@ -53,12 +55,6 @@ func (f *Files) listMisplacedFiles(s Settings) (files []UnusedFile) {
 		}
 	}
 	return files
-}
-
-func isSameFile(a, b string) bool {
-	first, errA := os.Stat(a)
-	second, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 // isScript reports whether a file begins with #!. It reads no further, because the file may be a key.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os"
 	"syscall"
 )
 
@@ -36,4 +37,11 @@ func ReadUntrusted(path string) ([]byte, error) {
 		return nil, &fs.PathError{Op: "read", Path: path, Err: syscall.EFBIG}
 	}
 	return io.ReadAll(io.LimitReader(file, info.Size()))
+}
+
+// IsSameFile reports whether two paths lead to the same file or folder. It returns false if a path is not accessible.
+func IsSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }

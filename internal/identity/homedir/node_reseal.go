@@ -65,7 +65,7 @@ func (nd NodeDir) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string
 
 // isInNodeFolder reports whether file is directly in node/, even if the path of its folder uses symbolic links.
 func (nd NodeDir) isInNodeFolder(file string) bool {
-	return file != "" && sameFolder(filepath.Dir(file), nd.home.filePath("node"))
+	return file != "" && disk.IsSameFile(filepath.Dir(file), nd.home.filePath("node"))
 }
 
 // newLocker returns the locker for the new encryption, and the change to node/unlock.key. That file gets a

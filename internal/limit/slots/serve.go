@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 // acceptPause is the wait after a failed Accept, which usually means that the process is out of file
@@ -33,10 +35,7 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 		case ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return
 		default:
-			select {
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
-			}
+			retry.Sleep(ctx, acceptPause)
 			continue
 		}
 		conn, victim := p.allocate(raw)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -118,10 +119,8 @@ func (s *Spreader) Run(ctx context.Context, members Members, transport Transport
 			}
 		}
 		for s.sendRound() && slices.ContainsFunc(s.queues, (*Queue).isUrgent) {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, BurstPause) {
 				return
-			case <-time.After(BurstPause):
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -60,10 +61,7 @@ func (w *Watcher) updateView(f func(view *Snapshot)) {
 	w.mu.Lock()
 	f(&w.view)
 	w.mu.Unlock()
-	select {
-	case w.ChangeCh <- struct{}{}:
-	default:
-	}
+	pace.WakeLoop(w.ChangeCh)
 }
 
 // Run polls the agent and follows its events until ctx ends.
@@ -129,10 +127,7 @@ func (w *Watcher) readEvents(ctx context.Context) error {
 		if slices.ContainsFunc(batch.GetRecords(), func(r *secgossipv1.EventRecord) bool {
 			return r.GetUser() == nil && r.GetQuery() == nil
 		}) {
-			select {
-			case w.members <- struct{}{}:
-			default:
-			}
+			pace.WakeLoop(w.members)
 		}
 		return nil
 	})
