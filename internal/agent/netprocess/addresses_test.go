@@ -151,7 +151,8 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 }
 
 func TestOnlyALowPortGetsTheHintAboutTheSysctl(t *testing.T) {
-	for address, want := range map[string]string{"[::]:443": "ip_unprivileged_port_start=443", "[::]:65000": "SELinux"} {
+	hints := map[string]string{"[::]:443": "ip_unprivileged_port_start=443", "[::]:65000": "SELinux"}
+	for address, want := range hints {
 		err := portDeniedError("bind", netip.MustParseAddrPort(address), syscall.EACCES)
 		if got := problem.FixOf(err).String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got the hint %q, want %q", address, got, want)

@@ -57,7 +57,7 @@ func (e *Env) PrintRecord(v any, text func() string) error {
 
 // Warn prints a warning on stderr.
 func (e *Env) Warn(text string, args ...any) {
-	fmt.Fprintln(e.Stderr, "secgossip: "+sanitize.HideSecrets(e.Hint(text, args...)))
+	fmt.Fprintln(e.Stderr, problem.WarningLabel+sanitize.HideSecrets(e.Hint(text, args...)))
 }
 
 // OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
