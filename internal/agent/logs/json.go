@@ -33,10 +33,19 @@ type jsonWriter struct{ output io.Writer }
 // Write converts and writes b, which must consist of whole lines.
 func (o jsonWriter) Write(b []byte) (int, error) {
 	var out []byte
+	level := "INFO"
 	for line := range bytes.Lines(b) {
-		if text := strings.TrimSpace(string(line)); text != "" {
-			out = append(appendObject(out, attributePairs(text)), '\n')
+		text := strings.TrimSpace(string(line))
+		switch {
+		case text == "":
+			continue
+		case strings.HasPrefix(text, "time="):
+			out = appendObject(out, attributePairs(text))
+		default:
+			level, text = cutLabel(text, level)
+			out = appendObject(out, []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", text})
 		}
+		out = append(out, '\n')
 	}
 	if _, err := o.output.Write(sanitize.EscapeJSON(out)); err != nil {
 		return 0, err
@@ -61,22 +70,28 @@ func appendObject(out []byte, pairs []string) []byte {
 
 // attributePairs returns the alternating keys and values of a log line.
 func attributePairs(line string) (all []string) {
-	if strings.HasPrefix(line, "time=") {
-		for rest := line; rest != ""; {
-			var key, value string
-			key, rest = cutToken(rest, '=')
-			value, rest = cutToken(rest, ' ')
-			all = append(all, key, value)
-		}
-		return all
+	for line != "" {
+		var key, value string
+		key, line = cutToken(line, '=')
+		value, line = cutToken(line, ' ')
+		all = append(all, key, value)
 	}
-	level, line := "INFO", strings.TrimPrefix(line, "==> ")
+	return all
+}
+
+// cutLabel returns the level and the message of a line without attributes. A line without a label continues the
+// previous message, and keeps its level.
+func cutLabel(line, previousLevel string) (level, message string) {
 	if message, ok := strings.CutPrefix(line, problem.ErrorLabel); ok {
-		level, line = "ERROR", message
-	} else if message, ok := strings.CutPrefix(line, problem.WarningLabel); ok {
-		level, line = "WARN", message
+		return "ERROR", message
 	}
-	return []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", line}
+	if message, ok := strings.CutPrefix(line, problem.WarningLabel); ok {
+		return "WARN", message
+	}
+	if message, ok := strings.CutPrefix(line, "==> "); ok {
+		return "INFO", message
+	}
+	return previousLevel, line
 }
 
 // cutToken splits a key or value of slog's text format from the start of line, and removes the delimiter end.

@@ -30,7 +30,8 @@ func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
 
 func TestLinesWithoutKeysAreMessagesOfAJSONLog(t *testing.T) {
 	var out bytes.Buffer
-	fmt.Fprint(NewFormatWriter(JSON, &out), "==> running\n\n    Cluster: 'demo'\nsecgossip: error: bind: in use\n")
+	fmt.Fprint(NewFormatWriter(JSON, &out), "secgossip: a is ignored\nso is b\n==> running\n\n    Cluster: 'demo'\n"+
+		"secgossip: error: bind: in use\ntag: invalid\n")
 	var got []string
 	for line := range strings.Lines(out.String()) {
 		var one struct{ Time, Level, Msg string }
@@ -39,7 +40,8 @@ func TestLinesWithoutKeysAreMessagesOfAJSONLog(t *testing.T) {
 		}
 		got = append(got, one.Level+" "+one.Msg)
 	}
-	if want := "INFO running|INFO Cluster: 'demo'|ERROR bind: in use"; strings.Join(got, "|") != want {
+	want := "WARN a is ignored|WARN so is b|INFO running|INFO Cluster: 'demo'|ERROR bind: in use|ERROR tag: invalid"
+	if strings.Join(got, "|") != want {
 		t.Errorf("got %q, want %s", got, want)
 	}
 }

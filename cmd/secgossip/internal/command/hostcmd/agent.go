@@ -37,14 +37,16 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
   secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy`,
 		RunE: e.WithHome(func(cmd *cobra.Command, _ []string, home homedir.Home) error {
 			flags, badTags := settingsOfFlags(e, cmd.Flags())
+			var rollback string
 			if !check {
-				undoInterruptedApply(e, home)
+				rollback = undoInterruptedApply(home)
 			}
 			file := settings.NewFiles(home, files)
 			inFile, badFile := file.Read()
 			if !check { // warnings and the final error use the log format, too
 				e.Stderr = logs.NewFormatWriter(strings.ToLower(inFile.Merge(flags).Text("log-format")), e.Stderr)
 			}
+			warnOfRollback(e, rollback)
 			_, isPartial := errors.AsType[*settings.Mistakes](badFile)
 			if hint := home.OwnerHint(); hint != nil && errors.Is(badFile, keyring.ErrPermissions) {
 				badFile = problem.New(badFile, "{}", hint)
@@ -92,7 +94,7 @@ func NewAgentCmd(e *cli.Env) *cobra.Command {
 				return fmt.Errorf("%w: %w", agent.ErrSetup, mistakes)
 			}
 			reload := func() (settings.Settings, error) {
-				undoInterruptedApply(e, home)
+				warnOfRollback(e, undoInterruptedApply(home))
 				inFile, err := file.Reread()
 				warnOfBackupCopies(e, file)
 				warnOfKeeperSettings(e, home, inFile)
@@ -192,11 +194,21 @@ func runAgent(e *cli.Env, home homedir.Home, all settings.Settings, source agent
 	return agent.Run(e.Version, home, all, source, e.Stderr, signals)
 }
 
-// undoInterruptedApply restores the files of a home before the agent reads them.
-func undoInterruptedApply(e *cli.Env, home homedir.Home) {
-	if isUndone, err := site.Recover(home); err != nil {
-		e.Warn("cannot roll back an interrupted `apply`: {}", term.SafeText(err.Error()))
-	} else if isUndone {
-		e.Warn("rolled back an interrupted `apply`; run that command again")
+// undoInterruptedApply restores the files of a home before the agent reads them. It returns the warning for the user,
+// or an empty string. The caller prints the warning later, because those files set the log format.
+func undoInterruptedApply(home homedir.Home) (warning string) {
+	isUndone, err := site.Recover(home)
+	switch {
+	case err != nil:
+		return "cannot roll back an interrupted `apply`: " + term.SafeText(err.Error())
+	case isUndone:
+		return "rolled back an interrupted `apply`; run that command again"
+	}
+	return ""
+}
+
+func warnOfRollback(e *cli.Env, warning string) {
+	if warning != "" {
+		e.Warn("{}", warning)
 	}
 }
