@@ -205,9 +205,9 @@ func portInUseError(flag string, addr netip.AddrPort) *problem.Problem {
 func portDeniedError(flag string, addr netip.AddrPort, err error) error {
 	err = fmt.Errorf("address %s: %w", addr, err)
 	// The sysctl would not help, and would take the lower ports away from other services.
-	if addr.Port() >= max(1024, ports.FirstUnprivileged()) {
-		return problem.CannotListen.Wrap(err,
-			"SELinux or AppArmor may forbid this process to listen; look for a denial in the audit log")
+	if addr.Port() >= ports.FirstUnprivileged() || addr.Port() == 0 {
+		return problem.CannotListen.Wrap(err, "this port needs no privileges, so a security policy forbids it. {}",
+			problem.FindSecurityPolicy())
 	}
 	return problem.CannotListen.Wrap(err,
 		"the agent drops root privileges before it listens: specify a port above 1023 with --{}, "+

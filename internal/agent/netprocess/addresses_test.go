@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/host/ports"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
@@ -150,12 +151,16 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	}
 }
 
-func TestOnlyALowPortGetsTheHintAboutTheSysctl(t *testing.T) {
-	hints := map[string]string{"[::]:443": "ip_unprivileged_port_start=443", "[::]:65000": "SELinux"}
-	for address, want := range hints {
-		err := portDeniedError("bind", netip.MustParseAddrPort(address), syscall.EACCES)
+func TestOnlyAPrivilegedPortGetsTheHintAboutTheSysctl(t *testing.T) {
+	first := ports.FirstUnprivileged()
+	hints := map[uint16]string{0: "SELinux", first: "SELinux"}
+	if first > 1 { // containers often have no privileged ports
+		hints[first-1] = fmt.Sprint("ip_unprivileged_port_start=", first-1)
+	}
+	for port, want := range hints {
+		err := portDeniedError("bind", netip.AddrPortFrom(netip.IPv6Unspecified(), port), syscall.EACCES)
 		if got := problem.FixOf(err).String(); !strings.Contains(got, want) {
-			t.Errorf("%s: got the hint %q, want %q", address, got, want)
+			t.Errorf("port %d: got the hint %q, want %q", port, got, want)
 		}
 	}
 }

@@ -105,7 +105,8 @@ func switchUser(uid, gid int) error {
 	return nil
 }
 
-const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID, CAP_CHOWN and CAP_FOWNER; or start it as an ordinary user"
+const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID, CAP_CHOWN and CAP_FOWNER, and " +
+	"SELinux or AppArmor must allow them; or start it as an ordinary user"
 
 // memlockLimit is the RLIMIT_MEMLOCK in bytes that switchUser requests. It equals the default of systemd.
 const memlockLimit = 8 << 20

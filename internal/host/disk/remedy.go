@@ -27,9 +27,19 @@ func SuggestWriteFix(err error) problem.Fix {
 			"the disk the kernel has made it read-only, as {} shows",
 			problem.Here("mount -o remount,rw"), problem.Here("dmesg"))
 	case errors.Is(err, fs.ErrPermission):
-		return problem.Do("restart the agent as root, which gives its files to the right user")
+		return SuggestAccessFix("restart the agent as root, which gives its files to the right user")
 	}
 	return problem.Do("fix the cause that the error names")
+}
+
+// SuggestAccessFix returns the hint for a permission error. It returns forUser unless this process is root. Root
+// gets another hint, because neither sudo nor another user would help.
+func SuggestAccessFix(forUser string) problem.Fix {
+	if os.Geteuid() != 0 {
+		return problem.Do(forUser)
+	}
+	return problem.Do("this host refuses even root. {}. In a container, root may lack CAP_DAC_OVERRIDE",
+		problem.FindSecurityPolicy())
 }
 
 // folderOf returns the folder of the path in err, or "." if err contains no path.

@@ -2,6 +2,9 @@ package session
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -9,6 +12,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -26,6 +31,21 @@ func (s *Session) askLocalRPCAddr() string {
 		return addr
 	}
 	return ""
+}
+
+// CheckSocketAccess returns an error with a hint if the host refuses this process a connection to the agent's socket.
+// Without this check, a running agent would look like a stopped or silent agent.
+func CheckSocketAccess(socket string) error {
+	if err := client.CheckSocket(socket); errors.Is(err, fs.ErrPermission) {
+		return ExplainDeniedSocket(err)
+	}
+	return nil
+}
+
+// ExplainDeniedSocket adds a hint to a permission error of client.CheckSocket.
+func ExplainDeniedSocket(err error) error {
+	return problem.New(fmt.Errorf("cannot connect to the agent: %w", err), "{}",
+		disk.SuggestAccessFix("run the command as root"))
 }
 
 // UseHostSocket sends the calls of socketCalls through the local agent's socket, unless the client is an admin.

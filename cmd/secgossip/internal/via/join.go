@@ -26,13 +26,17 @@ func connectAgent(home homedir.Home) *session.Session {
 }
 
 // AwaitJoin waits until the agent of a home has met its members, and returns the number of live members. A node that is
-// alone has joined only if it has no address to join, or if all its members are gone.
-func AwaitJoin(ctx context.Context, home homedir.Home) (live int, hasJoined bool) {
+// alone has joined only if it has no address to join, or if all its members are gone. AwaitJoin returns an error
+// only if it may not call the agent.
+func AwaitJoin(ctx context.Context, home homedir.Home) (live int, hasJoined bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	agent, isFirst := connectAgent(home), !settings.HasJoinTargets(home)
 	defer agent.Close()
 	for {
+		if err := session.CheckSocketAccess(agent.Addr); err != nil {
+			return 0, false, err
+		}
 		if listed, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
 			count, gone := make(map[secgossip.State]int), 0
 			for _, m := range listed.GetMembers() {
@@ -45,11 +49,11 @@ func AwaitJoin(ctx context.Context, home homedir.Home) (live int, hasJoined bool
 			isLast := gone == len(listed.GetMembers())-1 && (isFirst || gone > 0)
 			hasJoined = live > 1 || isLast
 			if hasJoined && count[secgossip.StateUnseen] == 0 {
-				return live, true
+				return live, true, nil
 			}
 		}
 		if !retry.Sleep(ctx, cluster.WaitPollInterval) {
-			return live, hasJoined
+			return live, hasJoined, nil
 		}
 	}
 }

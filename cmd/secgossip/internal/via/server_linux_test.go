@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -46,9 +47,14 @@ func TestRefusedSocketIsNoStoppedAgent(t *testing.T) {
 
 	_, applyErr := server.applyFiles(t.Context(), site.Order{})
 	_, listErr := server.passTrustList(t.Context(), new(secgossipv1.TakeTrustListRequest), time.Second)
-	for step, err := range map[string]error{"apply": applyErr, "trust list": listErr} {
-		if !strings.Contains(problem.FixOf(err).String(), "SELinux") {
-			t.Errorf("%s: got %v, want an error with a hint about SELinux", step, err)
+	_, _, joinErr := AwaitJoin(t.Context(), server.Home)
+	want := "as root"
+	if os.Geteuid() == 0 {
+		want = "SELinux"
+	}
+	for step, err := range map[string]error{"apply": applyErr, "trust list": listErr, "join": joinErr} {
+		if hint := problem.FixOf(err).String(); !errors.Is(err, fs.ErrPermission) || !strings.Contains(hint, want) {
+			t.Errorf("%s: got %v (%s), want a permission error and a hint with %q", step, err, hint, want)
 		}
 	}
 }
