@@ -53,7 +53,7 @@ func (nd NodeDir) checkFiles(unlock Unlock) error {
 	_, credErr := nd.readNodeFile(fileNodeCred)
 	problems := []error{bundleErr, certErr, credErr}
 	secrets := []string{fileSigningKey, fileAgreementKey}
-	if !unlock.Set() && credentialPath() == "" {
+	if unlock.usesMachineKey() {
 		secrets = append(secrets, fileUnlock)
 	}
 	for _, name := range secrets {

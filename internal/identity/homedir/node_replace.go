@@ -103,7 +103,7 @@ func (nd NodeDir) checkReplacementNode(draft draftHome, dir StateDir, trust *pki
 // if this home has a usable keyring, because a running agent may write that file at any time.
 func (nd NodeDir) resealDraft(draft draftHome, dir StateDir, unlock Unlock, trust *pki.Trust) ([]disk.File, error) {
 	open := nd.unlockAndVerify // a wrong secret would make the new keys unreadable for the agent
-	if !unlock.Set() && credentialPath() == "" {
+	if unlock.usesMachineKey() {
 		open = nd.unlockKeys // the new keys may replace damaged keys
 	}
 	homeKey, err := open(unlock)

@@ -50,6 +50,9 @@ func (u Unlock) Check() error {
 // Set reports whether u names a file.
 func (u Unlock) Set() bool { return u != Unlock{} }
 
+// usesMachineKey reports whether u selects node/unlock.key.
+func (u Unlock) usesMachineKey() bool { return !u.Set() && credentialPath() == "" }
+
 // PrivatePaths returns the existing unlock files and the systemd credentials folder, which must be
 // hidden from handlers.
 func (u Unlock) PrivatePaths() []string {
