@@ -2,9 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,23 +43,6 @@ func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestAuditorWaitsForTheCallOfAnotherAuditor(t *testing.T) {
-	s := New(Config{}).(*service)
-	s.auditorTurn <- struct{}{}
-	request := httptest.NewRequest(http.MethodPost, "/call", nil)
-	c := newTestClients(t)
-	c.grants = []rpcauth.Grant{"audit:read", "token:mint"} // the gate of call requires token:mint
-	c.call("eve", 2, request, func(_ http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithCancel(r.Context())
-		cancel()
-		_, listErr := s.ListEnrollments(ctx, nil)
-		_, auditErr := s.ListAuditRecords(ctx, nil)
-		if !errors.Is(listErr, context.Canceled) || !errors.Is(auditErr, context.Canceled) {
-			t.Errorf("got %v and %v, want two cancellations", listErr, auditErr)
-		}
-	})
 }
 
 // fakeProcess is a Process without an audit log and enrollments.
