@@ -93,6 +93,7 @@ func (h Host) updateProgram(
 	result := Result{Outcome: Upgraded, Form: p.form, Version: p.version}
 	result.From = fmt.Sprintf("%.64s", cmp.Or(before.runningVersion, before.version, "an unknown version"))
 	isInstalled := p.hasProgram(before.installedHash) && !before.isIncomplete && before.form != ""
+	isBareCopy := p.hasProgram(before.installedHash) && before.isIncomplete && before.form == "tar"
 	switch {
 	case before.localHash != "" && !p.hasProgram(before.localHash):
 		return Result{}, problem.New(
@@ -103,7 +104,7 @@ func (h Host) updateProgram(
 			err = h.awaitAgent(ctx, p, facts{state: before.state}, startTimeout+timeout)
 		}
 		return Result{Outcome: Unchanged, Form: p.form, Version: p.version}, err
-	case before.installedHash == "" && before.state == "":
+	case (before.installedHash == "" || isBareCopy) && before.state == "":
 		result.Outcome, result.From = Installed, ""
 	case compareVersions(before.version, p.version) > 0 && !canDowngrade:
 		return Result{}, problem.New(
