@@ -80,7 +80,7 @@ var rightsRemovals = []removal{
 	{
 		id: "K31", effect: "apply serves a machine with another key",
 		file: "cmd/secgossip/internal/via/apply.go", test: "TestMachineWithAnotherKeyGetsNoFile",
-		old: "l.checkKey(described.Membership.Credential)",
+		old: "l.CheckKey(described.Membership.Credential)",
 		new: "error(nil)",
 	},
 	{
