@@ -17,7 +17,7 @@ func TestGuidesForLostHostsWorkFromTheLaptop(t *testing.T) {
 	h.run(t, "docs/guides/getting-started.md", nil)
 	h.run(t, "docs/guides/add-host.md", nil)
 	h.awaitOnLaptop("4")
-	h.run(t, "docs/guides/remove-host.md", nil)
+	h.runSections(t, "docs/guides/remove-host.md", nil, "") // the steps before the first heading
 	h.run(t, "docs/guides/certificates.md", nil)
 	h.awaitOnLaptop("3")
 	h.run(t, "docs/guides/keepers.md", map[string]func(){

@@ -15,7 +15,7 @@ func runInShell(m *machine.Machine, script string) (string, error) {
 // runOnTerminal runs a script on a terminal, and types a passphrase for each prompt. It returns the final screen.
 func runOnTerminal(m *machine.Machine, script string) (string, error) {
 	out, err := m.Run("sh", "-c",
-		`cd; yes 'only a test' | head -n 3 | NO_COLOR=1 script --echo never -eqc "set -e; stty cols 200; $0" /dev/null`,
+		`cd; yes 'only a test' | head -n 5 | NO_COLOR=1 script --echo never -eqc "set -e; stty cols 200; $0" /dev/null`,
 		script)
 	cursorUp, erase := regexp.MustCompile(`\x1b\[(\d+)A`), regexp.MustCompile(`\x1b\[\d*[AJK]|[\r\n]`)
 	var screen []string
