@@ -10,8 +10,13 @@ import (
 )
 
 func TestRemedyIsForTheCause(t *testing.T) {
+	denied := "right user"
+	if os.Geteuid() == 0 {
+		denied = "SELinux"
+	}
 	for err, want := range map[syscall.Errno]string{
-		syscall.ENOSPC: "free disk space", syscall.EDQUOT: "quota", syscall.EROFS: "read-only", syscall.EACCES: "right user", syscall.EIO: "the error names",
+		syscall.ENOSPC: "free disk space", syscall.EDQUOT: "quota", syscall.EROFS: "read-only", syscall.EACCES: denied,
+		syscall.EIO: "the error names",
 	} {
 		named := fmt.Errorf("state: %w", &os.PathError{Op: "write", Path: filepath.Join(t.TempDir(), "x"), Err: err})
 		if got := SuggestWriteFix(named).String(); !strings.Contains(got, want) {
