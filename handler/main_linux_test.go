@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
 // doomedAgent is the name under which the test binary acts as an agent that a test will kill. Its arguments
@@ -38,6 +40,7 @@ func TestMain(m *testing.M) {
 	if os.Args[0] == doomedAgent {
 		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3])
 	}
+	fixture.ShareTestProgram()
 	goleak.VerifyTestMain(m)
 }
 

@@ -124,7 +124,9 @@ func TestSecretsOnVolumes(t *testing.T) {
 func TestSharedReadOnlyStoreIsNotASecretVolume(t *testing.T) {
 	store := t.TempDir()
 	path := filepath.Join(store, "home", "key")
-	if err := errors.Join(os.Chmod(store, 0o775|os.ModeSticky), os.Mkdir(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o444)); err != nil {
+	err := errors.Join(os.Mkdir(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o444),
+		os.Chmod(store, 0o775|os.ModeSticky), os.Chmod(filepath.Dir(path), 0o755), os.Chmod(path, 0o444))
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount(store, store, "", syscall.MS_BIND, ""); err != nil {

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
 // TestMain lets the test binary act as the network process and as the shim.
 func TestMain(m *testing.M) {
 	RunIfChildProcess()
+	fixture.ShareTestProgram()
 	os.Exit(m.Run())
 }
 

@@ -13,12 +13,14 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/fixture"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestMain(m *testing.M) {
 	handler.ShimMain()
 	probe()
+	fixture.ShareTestProgram()
 	os.Exit(m.Run())
 }
 

@@ -11,12 +11,14 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/firstkeeper"
+	"github.com/secgossip/secgossip/internal/test/fixture"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // TestMain lets the test binary act as the shim.
 func TestMain(m *testing.M) {
 	handler.ShimMain()
+	fixture.ShareTestProgram()
 	os.Exit(m.Run())
 }
 

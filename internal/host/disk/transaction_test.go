@@ -49,7 +49,8 @@ func newFolder(t *testing.T) string {
 		t.Fatal(err)
 	}
 	for name, content := range before {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(content), 0o640); err != nil {
+		path := filepath.Join(folder, name)
+		if err := errors.Join(os.WriteFile(path, []byte(content), 0o640), os.Chmod(path, 0o640)); err != nil {
 			t.Fatal(err)
 		}
 	}

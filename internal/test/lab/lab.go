@@ -8,6 +8,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"net"
@@ -40,8 +41,9 @@ func New(bin, purpose string) (l *Lab, err error) {
 	if l.Handlers, err = HandlerAccount(); err != nil {
 		return nil, err
 	}
-	// Use /tmp regardless of TMPDIR, because the handler user must be able to reach the folder.
-	if l.Path, err = os.MkdirTemp("/tmp", "secgossip-"+purpose+"-"); err != nil {
+	// The handler user may be unable to reach TMPDIR. If /tmp has noexec, the Makefile sets LAB_TMPDIR.
+	parent := cmp.Or(os.Getenv("LAB_TMPDIR"), "/tmp")
+	if l.Path, err = os.MkdirTemp(parent, "secgossip-"+purpose+"-"); err != nil {
 		return nil, err
 	}
 	err = errors.Join(

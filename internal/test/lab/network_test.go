@@ -92,6 +92,11 @@ func TestNamespacesReachEachOtherUntilAFilterStopsThem(t *testing.T) {
 	if why := WhyNoNetworks(t.Context()); why != "" {
 		missing.SkipPrivilegedf(t, "%v", why)
 	}
+	probe, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		missing.Skipf(t, "this machine has no IPv6: %v", err)
+	}
+	probe.Close()
 	network, err := NewNetwork(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -13,10 +13,12 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
 func TestMain(m *testing.M) {
 	handler.ShimMain()
+	fixture.ShareTestProgram()
 	os.Exit(m.Run())
 }
 
