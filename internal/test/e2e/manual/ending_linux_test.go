@@ -57,7 +57,7 @@ func TestCompleteRemovalLeavesNothingBehind(t *testing.T) {
 	h.runSections(t, "docs/guides/remove-host.md", nil, "Remove everything")
 
 	const listRemains = `find /etc /run /usr/local /var/lib /root -name '*secgossip*'
-		grep -h secgossip /etc/passwd /etc/group; grep -shx secgossip /proc/[0-9]*/comm; true`
+		grep -h ^secgossip: /etc/passwd /etc/group; grep -shx secgossip /proc/[0-9]*/comm; true`
 	for _, name := range names {
 		if remains := h[name].MustRun("sh", "-c", listRemains); remains != "" {
 			t.Errorf("%s still has these files, users or processes, want none:\n%s", name, remains)
