@@ -32,8 +32,10 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	}
 	p.order.restore(all)
 	p.interruptions = make(map[outcome.ID]interruption)
+	p.earlierHandlers = make(map[outcome.ID]uint32)
 	var outcomes []link.Outcome
 	for _, stored := range all {
+		p.earlierHandlers[stored.id] = stored.handlers
 		p.outcomes.Change(stored.id, func(o *outcome.Outcome) { *o = stored.value })
 		if stored.value.WaitingCount > 0 {
 			p.interruptions[stored.id] = interruption{stored.value.WaitingCount, stored}

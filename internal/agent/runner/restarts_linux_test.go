@@ -111,8 +111,6 @@ func findKnownGap(r restart, found mistake, state verdict.State) string {
 	isJobRemoved := len(r.remainingJobs) < len(r.jobs)
 	isDenial := state == verdict.Expired || state == verdict.Skipped || state == verdict.Removed
 	switch {
-	case found == missingWarning && isJobRemoved:
-		return "the run of a removed job counts for a remaining job"
 	case found == falseWarning && r.journalKind == "lost":
 		return "a lost journal counts as proof that the second job never began"
 	case found != falseState:
