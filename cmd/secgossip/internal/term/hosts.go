@@ -34,19 +34,19 @@ func JoinHostLists(lists ...[]string) (texts []string) {
 }
 
 // WriteHostTable writes the result of a command on each host. The first row holds the headings, which must include
-// STATE. If a terminal would get more than MaxListedHosts hosts, it only counts the hosts that are done.
-// The argument of isDone is 0 for the first host.
-func WriteHostTable(w io.Writer, rows [][]string, isDone func(index int) bool) {
+// STATE. If a terminal would get more than MaxListedHosts hosts, it only counts the hosts that isCounted selects.
+// The argument of isCounted is 0 for the first host.
+func WriteHostTable(w io.Writer, rows [][]string, isCounted func(index int) bool) {
 	if _, isTerminal := TerminalOf(w); !isTerminal || len(rows)-1 <= MaxListedHosts {
 		WriteTable(w, rows)
 		return
 	}
 	stateColumn := slices.Index(rows[0], "STATE")
 	listed := [][]string{rows[0]}
-	var done []NodeProgress
+	var counted []NodeProgress
 	for i, row := range rows[1:] {
-		if isDone(i) {
-			done = append(done, NodeProgress{Name: row[0], State: row[stateColumn]})
+		if isCounted(i) {
+			counted = append(counted, NodeProgress{Name: row[0], State: row[stateColumn]})
 		} else {
 			listed = append(listed, row)
 		}
@@ -54,7 +54,7 @@ func WriteHostTable(w io.Writer, rows [][]string, isDone func(index int) bool) {
 	if len(listed) > 1 {
 		WriteTable(w, listed)
 	}
-	for _, group := range groupByState(done) {
+	for _, group := range groupByState(counted) {
 		if group.count == 1 {
 			fmt.Fprintf(w, "%s: %s\n", group.firstHost, group.state)
 		} else {
