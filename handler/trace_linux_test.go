@@ -53,6 +53,20 @@ func TestRunThatAKillCutShortIsReportedOnce(t *testing.T) {
 	}
 }
 
+func TestInterruptedRunWithoutANameIsReportedByItsID(t *testing.T) {
+	spec := everyEvent(script(t, "true"))
+	spec.Name = "slow"
+	d := newDisk(t)
+	if err := os.MkdirAll(d.folder, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(d.folder, "0a-"+hashTitle("slow")+traceSuffix), "", 0o600) // a full disk takes no content
+	r := launch(t, d.config(spec, make(chan Result, 1)))
+	if got := r.Stats()[0].Failing; len(got) != 1 || got[0].Event != "event 0a" {
+		t.Errorf("got the failures %+v, want one for event 0a", got)
+	}
+}
+
 func TestManyRunsThatWereCutShortAreSummedUp(t *testing.T) {
 	skipIfShort(t)
 	dir := writableFolder(t)
