@@ -40,11 +40,12 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 	return keys
 }
 
-// applyProgress stores the outcomes, and then acknowledges the events whose handlers have begun.
+// applyProgress stores the outcomes and the missed events, and then acknowledges the events whose handlers have begun.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
 	for _, reported := range m.Outcomes {
 		r.outcomes.Change(reported.Event, func(o *outcome.Outcome) { *o = reported.Now })
 	}
+	r.missedEvents.forward(m.MissedEvents)
 	if len(m.BegunEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
 	}

@@ -38,7 +38,13 @@ type crash struct {
 
 	isAcknowledged bool // the network process has discarded the event
 	isWarned       bool // the status lists the event as missed
-	isUnmatched    bool // a restart has found neither an outcome nor a run, so only the remaining jobs count
+
+	// These facts hold for all later restarts too.
+	isUnmatched       bool // a restart has found neither an outcome nor a run
+	hasLostOutcome    bool // a restart has found no outcome
+	hasRemovedAllRuns bool // a restart has kept no job that had begun
+	isClientEvicted   bool
+	hasBrokenProgram  bool // the kernel has refused to execute the only job
 }
 
 type runnerTrace struct{ name, content string }
@@ -203,7 +209,8 @@ func (l *crashLab) listFirstCrashes(t *testing.T) (all []crash) {
 		lost.journalKind, lost.journal = "lost", ""
 		old.journalKind, old.journal = "old", l.removeMarks(c.journal)
 		all = append(all, lost)
-		if old.journal != c.journal {
+		old.outcome = removeHandlerCount(c.outcome)
+		if old.journal != c.journal || old.outcome != c.outcome {
 			all = append(all, old)
 		}
 	}
@@ -223,6 +230,7 @@ func (l crashLab) recordBrokenProgram(t *testing.T, c crash) crash {
 	awaitStep(t, "the failed start", func() bool { return len(r.handlers.History()) > 0 })
 	check(t, r.Close())
 	c.jobs = string(queued)
+	c.hasBrokenProgram = true
 	return l.copyFiles(r, c)
 }
 
@@ -244,4 +252,12 @@ func (l crashLab) removeMarks(journal string) (old string) {
 		}
 	}
 	return old
+}
+
+// removeHandlerCount returns a line of the file of outcomes as e29e8d3c writes it.
+func removeHandlerCount(line string) string {
+	if line == "" {
+		return ""
+	}
+	return line[:strings.LastIndexByte(line, ' ')] + "\n"
 }

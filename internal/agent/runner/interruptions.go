@@ -35,6 +35,9 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.earlierHandlers = make(map[outcome.ID]uint32)
 	var outcomes []link.Outcome
 	for _, stored := range all {
+		if o := stored.value; stored.handlers == 0 && o.WaitingCount > 0 { // an earlier release has written the line
+			stored.handlers = countJobs(o)
+		}
 		p.earlierHandlers[stored.id] = stored.handlers
 		p.outcomes.Change(stored.id, func(o *outcome.Outcome) { *o = stored.value })
 		if stored.value.WaitingCount > 0 {
@@ -44,7 +47,7 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 		stored.value.HasBegun = stored.hasBegun
 		outcomes = append(outcomes, link.Outcome{Event: stored.id, Now: stored.value})
 	}
-	return sendProgress(l, outcomes, nil)
+	return sendProgress(l, link.Progress{Outcomes: outcomes})
 }
 
 // takeInterrupted reduces the event's count of interrupted handlers by at most handlers, and returns the

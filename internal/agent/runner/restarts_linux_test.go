@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
+	"github.com/secgossip/secgossip/internal/test/slow"
 )
 
 // parallelHomes is the number of runners that the test runs at once.
@@ -29,10 +30,11 @@ const (
 	clientEvicted  fate = "evicted"
 	expiredEarly   fate = "expired"      // the network process reports that before the agent is ready
 	expiredLate    fate = "expired-late" // the agent is ready first
+	expiredOnLink  fate = "expired-link" // the event expires between the two processes
 	crashedAgain   fate = "crashed"      // the agent is ready, and crashes before it handles the event
 )
 
-func (f fate) isExpired() bool { return f == expiredEarly || f == expiredLate }
+func (f fate) isExpired() bool { return f == expiredEarly || f == expiredLate || f == expiredOnLink }
 
 // restart is one row of the test.
 type restart struct {
@@ -48,6 +50,16 @@ func (r restart) String() string {
 		r.jobs, r.journalKind, formatCounts(r.storedOutcome().value), traces, r.isAcknowledged, r.remainingJobs, r.fate)
 }
 
+// addLastingFacts returns the crash of r, with the facts that this restart establishes.
+func (r restart) addLastingFacts() crash {
+	c := r.crash
+	c.isUnmatched = c.isUnmatched || (c.outcome == "" && !strings.ContainsAny(c.jobs, "bsf"))
+	c.hasLostOutcome = c.hasLostOutcome || c.outcome == ""
+	c.hasRemovedAllRuns = c.hasRemovedAllRuns || !strings.ContainsAny(c.selectJobs(r.remainingJobs), "bsf")
+	c.isClientEvicted = c.isClientEvicted || r.fate == clientEvicted
+	return c
+}
+
 func formatCounts(o outcome.Outcome) string {
 	return fmt.Sprintf("W%dR%dF%dD%dX%dM%d",
 		o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount)
@@ -56,74 +68,6 @@ func formatCounts(o outcome.Outcome) string {
 func (c crash) storedOutcome() storedOutcome {
 	line, _ := parseOutcomeLine([]byte(c.outcome)) // an empty line gives the zero outcome
 	return line
-}
-
-// mistake is a way to break a promise of event.md or order.md.
-type mistake string
-
-const (
-	secondRun      mistake = "a job ran twice"
-	falseState     mistake = "the state is false"
-	changedResult  mistake = "the stored result has changed"
-	falseWarning   mistake = "the status warns of a missed event, but all jobs began"
-	missingWarning mistake = "the status omits a missed event"
-)
-
-// findMistake is the oracle. It returns "" if the state and the warning are true. after has the true states of the
-// jobs after the restart.
-func findMistake(r restart, after crash, state verdict.State, hasRunTwice bool) mistake {
-	has := func(jobs, states string) bool { return strings.ContainsAny(jobs, states) }
-	var remaining string // the true states of the remaining jobs
-	for _, name := range r.remainingJobs {
-		remaining += string(after.jobs[strings.IndexRune(jobNames, name)])
-	}
-	stored, isLost := verdict.OfEvent(r.storedOutcome().value).State, r.journalKind == "lost"
-	if r.isUnmatched && remaining != "" { // a removed job has left no record, so it never matched
-		after.jobs = remaining
-	}
-	isTrue := map[verdict.State]bool{
-		verdict.Done:        !has(after.jobs, "qbf"),
-		verdict.Failed:      has(after.jobs, "f"),
-		verdict.Expired:     !has(after.jobs, "bsf") && r.fate.isExpired(),
-		verdict.Skipped:     has(after.jobs, "q") && !has(after.jobs, "bf"),
-		verdict.Removed:     has(after.jobs, "q") && !has(after.jobs, "bf"),
-		verdict.Interrupted: has(r.jobs, "bsf"),
-		verdict.RecordLost:  r.journalKind != "complete",
-		verdict.NoRecord:    isLost || (!has(after.jobs, "bsf") && r.remainingJobs == ""), // a wait shows "no handler"
-	}
-	switch {
-	case hasRunTwice:
-		return secondRun
-	case !isTrue[state]:
-		return falseState
-	case stored != state && stored != verdict.NoRecord && !stored.IsPending():
-		return changedResult
-	case after.isWarned && !has(after.jobs, "q"):
-		return falseWarning
-	case r.fate.isExpired() && has(remaining, "q") && !after.isWarned && !isLost:
-		return missingWarning
-	}
-	return ""
-}
-
-// findKnownGap returns the cause of a mistake that is known and not fixed, or "".
-func findKnownGap(r restart, found mistake, state verdict.State) string {
-	isJobRemoved := len(r.remainingJobs) < len(r.jobs)
-	isDenial := state == verdict.Expired || state == verdict.Skipped || state == verdict.Removed
-	switch {
-	case found == falseWarning && r.journalKind == "lost":
-		return "a lost journal counts as proof that the second job never began"
-	case found != falseState:
-	case isDenial && r.journalKind == "old" && (isJobRemoved || r.fate == clientEvicted):
-		return "an old journal shows a run only for a known job and client"
-	case state == verdict.NoRecord && r.remainingJobs == "" && r.outcome == "":
-		return "the runner does not receive an event without jobs"
-	case state == verdict.Interrupted && r.jobs == string(queued) && r.storedOutcome().hasBegun:
-		return "a program that could not be executed counts as begun"
-	case state == verdict.Done && r.journalKind == "old" && isJobRemoved && r.outcome == "":
-		return "an old journal shows a run only for a known job and client"
-	}
-	return ""
 }
 
 // runRestart starts a runner after a crash, and acts as its network process. The caller must be in virtual time.
@@ -141,11 +85,12 @@ func (l crashLab) runRestart(t *testing.T, row restart) restartResult {
 	go network.Serve(ignoreMessages[link.Progress]())
 	check(t, r.progress.restoreOutcomes(own))
 
-	now := row.crash
-	now.isUnmatched = now.isUnmatched || (now.outcome == "" && !strings.ContainsAny(now.jobs, "bsf"))
-	row.isUnmatched = now.isUnmatched
+	now := row.addLastingFacts()
 	if row.fate != expiredEarly {
 		r.beginOnce.Do(r.beginRuns)
+	}
+	if row.fate == expiredLate {
+		r.progress.expireInterrupted(time.Now()) // the first health report
 	}
 	history := []crash{now, l.copyFiles(r, now)}
 	switch e := l.event; {
@@ -156,9 +101,14 @@ func (l crashLab) runRestart(t *testing.T, row restart) restartResult {
 		now.isAcknowledged = true
 	case row.fate == deliveredAgain:
 		check(t, r.runEvent(&link.SignedEvent{Raw: l.raw, Number: 1}))
+	case row.fate == expiredOnLink:
+		check(t, r.runEvent(&link.SignedEvent{Raw: l.raw, Number: 1}))
+		r.progress.mu.Lock()
+		now.isWarned = now.isWarned || len(r.progress.missedEvents) > 0
+		r.progress.mu.Unlock()
 	default:
 		request := link.ExpiredEvent{ID: e.ID, Name: e.Name, Client: string(e.Token.Subject), LTime: e.LTime}
-		now.isWarned, now.isAcknowledged = r.judgeExpiredEvent(request).IsMissed || now.isWarned, true
+		now.isWarned, now.isAcknowledged = r.judgeExpiredEvent(request, countAsExpired).IsMissed || now.isWarned, true
 	}
 	r.beginOnce.Do(r.beginRuns)
 	time.Sleep(time.Second) // virtual time advances only after all runs have ended
@@ -171,8 +121,9 @@ func (l crashLab) runRestart(t *testing.T, row restart) restartResult {
 		}
 	}
 	got := r.progress.outcomes.Lookup(l.event.ID)
-	found := findMistake(row, now, verdict.OfEvent(got).State, hasRunTwice)
-	return restartResult{append(history, l.copyFiles(r, now)), got, found}
+	state := verdict.OfEvent(got).State
+	found := findMistake(row, now, state, hasRunTwice)
+	return restartResult{append(history, l.copyFiles(r, now)), got, found, findKnownGap(row, now, state, found)}
 }
 
 // restartResult is the judgement of one row.
@@ -180,6 +131,7 @@ type restartResult struct {
 	history []crash
 	outcome outcome.Outcome
 	mistake mistake
+	gap     knownGap // excuses the mistake; empty if there is none
 }
 
 // judgeRestarts runs the rows in parallel homes.
@@ -222,12 +174,13 @@ func (s *restartSet) addRows(row restart, origin string, fates ...fate) {
 	}
 }
 
-// The test runs each combination of a crash, new settings and a fate of the event. It then crashes each agent whose
-// result was true, and restarts that agent once more. A short test has only complete journals and the first restart.
+// The test runs each combination of a crash, new settings and a fate of the event. It then crashes each agent once
+// more, and restarts it. A short test has only complete journals and the first restart.
 func TestResultOfAnEventIsTrueAfterEveryRestart(t *testing.T) {
 	fates := []fate{deliveredAgain, clientEvicted, expiredEarly, expiredLate}
 	if !testing.Short() {
-		fates = append(fates, crashedAgain)
+		slow.SkipUnlessRequested(t)
+		fates = append(fates, expiredOnLink, crashedAgain)
 	}
 	nextFates := map[fate][]fate{
 		deliveredAgain: {deliveredAgain, clientEvicted, expiredEarly},
@@ -235,6 +188,7 @@ func TestResultOfAnEventIsTrueAfterEveryRestart(t *testing.T) {
 		clientEvicted:  {clientEvicted},
 		expiredEarly:   {expiredEarly},
 		expiredLate:    {expiredEarly},
+		expiredOnLink:  {expiredEarly},
 	}
 	lab := crashLab{home: newHome(t), folder: t.TempDir()}
 	first, second := &restartSet{isKnown: map[restart]bool{}}, &restartSet{isKnown: map[restart]bool{}}
@@ -246,31 +200,36 @@ func TestResultOfAnEventIsTrueAfterEveryRestart(t *testing.T) {
 			first.addRows(restart{crash: c, remainingJobs: remaining, number: 1}, "", fates...)
 		}
 	}
-	falseRows, gapCounts := make(map[string][]string), make(map[string]int)
+	falseRows, gapCounts := make(map[string][]string), make(map[knownGap]int)
 	for _, set := range []*restartSet{first, second} {
 		t.Logf("%d rows", len(set.rows))
 		for i, result := range lab.judgeRestarts(t, set.rows) {
-			row, state := set.rows[i], verdict.OfEvent(result.outcome).State
-			switch gap := findKnownGap(row, result.mistake, state); {
-			case result.mistake == "" || (row.fate == crashedAgain && result.mistake != secondRun):
-				if set == second || testing.Short() {
-					continue
-				}
-				for _, c := range listCrashes(result.history) {
-					next := restart{crash: c, remainingJobs: row.remainingJobs, number: 2}
-					second.addRows(next, fmt.Sprintf(" (after %v)", row), nextFates[row.fate]...)
-				}
-			case gap != "":
-				gapCounts[gap]++
+			row := set.rows[i]
+			switch {
+			case result.mistake == "":
+			case row.fate == crashedAgain && result.mistake != secondRun: // the event has no result yet
+			case result.gap != "":
+				gapCounts[result.gap]++
 			default:
-				title := fmt.Sprintf("%s (%s)", result.mistake, state.Word())
+				title := fmt.Sprintf("%s (%s)", result.mistake, verdict.OfEvent(result.outcome).State.Word())
 				text := fmt.Sprintf("%v got=%s%s", row, formatCounts(result.outcome), set.origins[i])
 				falseRows[title] = append(falseRows[title], text)
+				continue
+			}
+			if set == second || testing.Short() {
+				continue
+			}
+			for _, c := range listCrashes(result.history) {
+				next := restart{crash: c, remainingJobs: row.remainingJobs, number: 2}
+				second.addRows(next, fmt.Sprintf(" (after %v)", row), nextFates[row.fate]...)
 			}
 		}
 	}
-	for _, gap := range slices.Sorted(maps.Keys(gapCounts)) {
+	for _, gap := range listKnownGaps() {
 		t.Logf("known gap in %d rows: %s", gapCounts[gap], gap)
+		if gapCounts[gap] == 0 && !testing.Short() {
+			t.Errorf("got no row for this gap, want that it is removed from the guarantees: %s", gap)
+		}
 	}
 	for _, title := range slices.Sorted(maps.Keys(falseRows)) {
 		const maxExamples = 5

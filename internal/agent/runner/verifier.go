@@ -76,6 +76,20 @@ func (v *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string)
 	return e, nil
 }
 
+// findExpiredEvent returns the event in raw if it has expired, and was valid when its client signed it. Otherwise it
+// returns nil. The result must start no job.
+func (v *eventVerifier) findExpiredEvent(raw []byte) *rpcauth.Event {
+	issuedAt, err := rpcauth.EventIssued(raw)
+	if err != nil {
+		return nil
+	}
+	e, err := v.signatures.VerifyEvent(raw, issuedAt)
+	if err != nil || v.now().Before(e.Expires) {
+		return nil
+	}
+	return e
+}
+
 // verifyQuery verifies the query in raw for a node with these tags, and records the query as seen. It rejects
 // a query that predates the start of the runner by more than the clock tolerance.
 func (v *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {

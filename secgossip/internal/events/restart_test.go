@@ -25,7 +25,8 @@ func newBusWithExpiredEvents(
 		groups++
 		return slices.Repeat([]bool{true}, len(events)), beforeJudging(groups)
 	}
-	raw, err := wire.SignOrigin(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), pki.ClusterID{}, wire.OriginSequence{Sequence: 1}, make([]byte, 32))
+	signer := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	raw, err := wire.SignOrigin(signer, pki.ClusterID{}, wire.OriginSequence{Sequence: 1}, make([]byte, 32))
 	if err != nil {
 		t.Fatal(err)
 	}
