@@ -311,6 +311,7 @@ func TestTagFilterSelectsAnAbsentMemberUnlessItsTagsAreKnown(t *testing.T) {
 		time.Sleep(40 * time.Second) // until memberlist no longer sends their state
 		n := c.host("new").start().join(a)
 		for _, when := range []string{"at first", "after a restart"} {
+			time.Sleep(members.StartupSyncPeriod) // until then, stopped members are awaited, and not absent
 			for h, want := range map[*host]string{a: "web", n: "untagged web"} {
 				if got := h.absentWebHosts(); got != want {
 					t.Errorf("%s, %s selects %q, want %q", when, h.name, got, want)
@@ -318,7 +319,6 @@ func TestTagFilterSelectsAnAbsentMemberUnlessItsTagsAreKnown(t *testing.T) {
 				h.stop()
 				h.start()
 			}
-			time.Sleep(members.StartupSyncPeriod) // until then, a lone host counts stopped members as awaited
 		}
 	})
 }

@@ -110,13 +110,7 @@ func TestKeeperThatStoppedLastComparesItsValues(t *testing.T) {
 		a, k, d := c.startWithSecondKeeper()
 		alice := c.client("alice", "event:*")
 		alice.setValue(a, "deploy", "v1")
-		for _, h := range []*host{k, d, a} {
-			if err := h.node.LeaveToReturn(); err != nil {
-				t.Fatal(err)
-			}
-			h.stop()
-			c.settle()
-		}
+		c.stopInTurn(k, d, a)
 		k.start()
 		alice.setValue(k, "deploy", "v2")
 		a.restartFar()
@@ -151,13 +145,7 @@ func TestOnlyKeeperThatStoppedLastHasCurrentValuesAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.client("alice", "event:*").setValue(a, "deploy", "v1")
-		for _, h := range []*host{b, d, a} {
-			if err := h.node.LeaveToReturn(); err != nil {
-				t.Fatal(err)
-			}
-			h.stop()
-			c.settle()
-		}
+		c.stopInTurn(b, d, a)
 		a.start()
 		time.Sleep(time.Second)
 		if !a.node.HasCurrentValues() {

@@ -35,7 +35,7 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 		var retryTick <-chan time.Time
 		switch {
 		case hasValues && hasPeers:
-			if x.syncWithKeepersAndSample(ctx, keeperWait) {
+			if !x.mustAwaitKeeper() && x.syncWithKeepersAndSample(ctx, keeperWait) {
 				return
 			}
 			retryTick = time.After(syncPause)
@@ -52,6 +52,12 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// mustAwaitKeeper reports whether a keeper that this host has not met yet may have newer values. After a reboot of all
+// hosts, the first members may be as outdated as this host. For a host that is no keeper, one live keeper is enough.
+func (x *Exchange) mustAwaitKeeper() bool {
+	return x.config.Members.IsKeeperAwaited() && (x.IsKeeper() || len(x.liveKeepers()) == 0)
 }
 
 // isWholeCluster reports whether all other members have left. A stopped keeper may have returned and accepted a value.

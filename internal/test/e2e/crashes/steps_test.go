@@ -1,6 +1,7 @@
 package crashes
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ func (tr *trial) listSteps() []step {
 	steps := []step{
 		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
 		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed, tr.rotateAfterRestart,
+		tr.waitAfterReboot,
 		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
 		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
 	}
@@ -80,6 +82,38 @@ func (tr *trial) rotateAfterRestart(*lab.Node) {
 	var result struct{ Missing []string }
 	if exitCode, stderr := tr.call(&result, keeper.Name, keeper, "keys", "rotate"); exitCode != 0 {
 		tr.Errorf("keys rotate: got exit code %d without %q, want 0: %s", exitCode, result.Missing, stderr)
+	}
+}
+
+// waitAfterReboot stops all agents, and n last. It then waits for an event at n, while the other agents are starting.
+// n has saved them as stopped, and must still wait for them.
+func (tr *trial) waitAfterReboot(n *lab.Node) {
+	tr.startAll()
+	others := slices.DeleteFunc(slices.Clone(tr.nodes), func(other *lab.Node) bool { return other == n })
+	for _, other := range others {
+		tr.stop(other)
+	}
+	tr.stop(n)
+	begin := time.Now()
+	tr.start(n)
+	r := tr.newRequest(handlerJob)
+	var starter sync.WaitGroup
+	defer starter.Wait()
+	var bootTime time.Duration
+	starter.Go(func() {
+		for _, other := range others {
+			if err := tr.Start(tr.Context(), other); err != nil {
+				tr.Errorf("cannot start %s: %v", other.Name, err)
+			}
+			tr.isDown[other] = false
+		}
+		bootTime = time.Since(begin)
+	})
+	result := tr.send(n, r, "--wait=30s")
+	starter.Wait()
+	const maxBootTime = 7 * time.Second // n waits only for 10 s, and a busy machine may need longer
+	if result.exitCode != 0 && bootTime < maxBootTime {
+		tr.Errorf("%v got %+v, want exit code 0, because all agents ran after %v", r, result, bootTime)
 	}
 }
 
