@@ -35,17 +35,18 @@ func runOnAll(hosts []*host, f func(*host)) {
 	calls.Wait()
 }
 
-func TestTagsThatAllHostsChangeAtOnceReachAllHosts(t *testing.T) {
+// burstLossRate is the share of the packets that the network loses while all hosts act.
+const burstLossRate = 0.2
+
+func TestTagsThatAllHostsChangeAtOnceArriveWithinFiveSeconds(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startEqualHosts()
+		c.net.SetLossRate(burstLossRate)
 		for _, want := range []string{"v1", "v2", "v3"} {
-			start := time.Now()
-			runOnAll(all, func(h *host) { h.node.SetTags(map[string]string{"version": want}) })
-			if took := time.Since(start); took > 4*time.Second {
-				t.Errorf("the change to %s took %v, want no timeout", want, took)
-			}
-			time.Sleep(10 * time.Second)
+			var changes sync.WaitGroup
+			changes.Go(func() { runOnAll(all, func(h *host) { h.setVersionTag(want) }) })
+			time.Sleep(5 * time.Second)
 			for _, subject := range all {
 				lagging := slices.DeleteFunc(slices.Clone(all), func(h *host) bool {
 					m, _ := h.node.Member(subject.name)
@@ -55,27 +56,33 @@ func TestTagsThatAllHostsChangeAtOnceReachAllHosts(t *testing.T) {
 					t.Errorf("%d hosts lack the tag %s of %s, want none", len(lagging), want, subject.name)
 				}
 			}
+			changes.Wait()
+			time.Sleep(10 * time.Second) // the queues become empty
 		}
 	})
+}
+
+func (h *host) setVersionTag(version string) {
+	if err := h.node.SetTags(map[string]string{"version": version}); err != nil {
+		h.c.t.Error(err)
+	}
 }
 
 func TestHostsThatStopAtOnceAreNotReportedAsFailed(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startEqualHosts()
-		observer, stopping := all[0], all[12:]
+		observers, stopping := all[:12], all[12:]
 		// A message that the queue has lost makes it likely that the next message of that host is lost too.
-		runOnAll(all, func(h *host) { h.node.SetTags(map[string]string{"version": "v1"}) })
+		runOnAll(all, func(h *host) { h.setVersionTag("v1") })
 		time.Sleep(2*time.Minute + rand.N(time.Second))
-		runOnAll(stopping, func(h *host) {
-			if err := h.node.LeaveToReturn(); err != nil {
-				t.Error(err)
-			}
-			h.stop()
-		})
+		c.net.SetLossRate(burstLossRate)
+		runOnAll(stopping, (*host).stopToReturn)
 		time.Sleep(15 * time.Second)
-		if got := observer.failures(); got != "" {
-			t.Errorf("%s got the events %q, want no failure", observer.name, got)
+		for _, observer := range observers {
+			if got := observer.failures(); got != "" {
+				t.Errorf("%s got the events %q, want no failure", observer.name, got)
+			}
 		}
 	})
 }
