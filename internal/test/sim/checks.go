@@ -33,6 +33,7 @@ var randomChecks = []string{
 	"the cluster heals in time", "members are alive", "members is true", "healthy hosts are listed as live",
 	"tags are true", "member events are true", "member events arrive", "invited hosts enroll", "late hosts join",
 	"hosts leave without a client", "temporary hosts need no operator",
+	tagsSpread, stopsAreNoFailures, stoppedHostsAreAwaited, allHostsRenew,
 
 	"evictions succeed", "evictions last", "evictions replace the key at once", "revocations spread",
 	"evicted clients are refused", "evicted clients start nothing", "evicted hosts get no events",

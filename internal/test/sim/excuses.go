@@ -22,6 +22,7 @@ const (
 	issuerEvicted  excuse = "evict.md: so it lists their hosts only after the renewal."
 	signerRevoked  excuse = "identities.md: **Signatures of a revoked issuer** are refused, whenever they were created."
 	hostForgotten  excuse = "remove-host.md: `status` warns for up to 30 days"
+	stopLastsLong  excuse = "identities.md: is expected back. After 10 minutes it counts as failed."
 	eventExpired   excuse = "troubleshooting.md: Events expire after 5 minutes."
 	eventHeldUp    excuse = "order.md: for a missing event or payload, and then continues without it."
 	payloadIsLate  excuse = "delivery.md: The event itself is delivered when its payload arrives."

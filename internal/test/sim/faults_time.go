@@ -101,20 +101,28 @@ func (s *step) passWeeks(visits int) {
 		h.mayBeExpired = visits > 1 && h.hasTrouble(unreachable|fullDisk)
 	}
 	for range visits {
-		p := s.beginPeriod(paused, nil)
-		var frozen sync.WaitGroup
-		for _, h := range s.hosts {
-			frozen.Go(func() { h.Pause(frozenTime) })
-		}
-		frozen.Wait()
-		p.endPeriod()
+		s.freezeHosts(frozenTime)
 		time.Sleep(awakeTime)
-		// A client is renewed when it is used.
-		s.askAgent(s.members[0], "members")
-		s.members[0].runCommand("", "members")
-		if s.ci != nil {
-			s.ci.runCommand("", addressTo(s.members[0], []string{"get"})...)
-		}
+		s.renewClients()
+	}
+}
+
+// freezeHosts freezes all hosts for d.
+func (w *world) freezeHosts(d time.Duration) {
+	defer w.beginPeriod(paused, nil).endPeriod()
+	var frozen sync.WaitGroup
+	for _, h := range w.hosts {
+		frozen.Go(func() { h.Pause(d) })
+	}
+	frozen.Wait()
+}
+
+// renewClients uses each client, because a client is renewed when it is used.
+func (w *world) renewClients() {
+	w.askAgent(w.members[0], "members")
+	w.members[0].runCommand("", "members")
+	if w.ci != nil {
+		w.ci.runCommand("", addressTo(w.members[0], []string{"get"})...)
 	}
 }
 

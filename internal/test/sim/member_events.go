@@ -30,6 +30,10 @@ func (h *host) checkMemberEvent(kind, input string) {
 	for _, other := range w.members {
 		w.expectUnlessf(h.excusePath(other, time.Now().Add(-collectionTime)), "member events are true",
 			!slices.Contains(names, other.name), "%s gets %s for %s", h.name, kind, other.name)
+		if slices.Contains(names, other.name) && other.downtime.isOrderly {
+			w.expectUnlessf(h.excuseMissedStop(other), stopsAreNoFailures, kind != "member-failed",
+				"%s gets %s for %s", h.name, kind, other.name)
+		}
 	}
 }
 

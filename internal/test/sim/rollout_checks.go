@@ -20,6 +20,10 @@ func (w *world) checkRollout(r *release) {
 		for _, h := range w.membersWhere(func(h *host) bool { return h.releaseFilter == bothReleaseFilters }) {
 			w.expectUnlessf(r.excuseHost(h), "rollouts run once on each host", r.countRuns(h) == 1,
 				"%s ran %d times: %v", h.name, r.countRuns(h), r.result)
+			if agents := w.listAgents(r.agent, r.begunAt); len(agents) == 1 && !w.hasRival(r) {
+				isStepOfHost := func(run *releaseRun) bool { return run.host == h && r.isStep(run) }
+				w.checkStoppedHostAwaited(agents[0], h, r.result, startupWait, slices.ContainsFunc(r.runs, isStepOfHost))
+			}
 		}
 		return
 	}

@@ -90,14 +90,17 @@ func (r *release) isStep(run *releaseRun) bool {
 	return r.isRollout() && run.eventID != r.report.ID && (len(r.runs) == 0 || r.runs[0].ltime == run.ltime)
 }
 
+// stepSize returns the smallest number of hosts in a step of a random rollout. It keeps the rollouts of a fleet short.
+func (t traits) stepSize() int { return max(1, t.hosts/5) }
+
 func (s *step) rollOutRandomly() {
-	r := s.newRelease(pick(s, byRollingSet, byRollingSet, byRollingEvent), pick(s, 1, 1, 2))
+	r := s.newRelease(pick(s, byRollingSet, byRollingSet, byRollingEvent), pick(s, 1, 1, 2)*s.traits.stepSize())
 	r.failingHost, r.duration = pick(s, nil, s.pickHost()), s.upTo(3*time.Second)
 	s.deployRandomly(r)
 }
 
 func (s *step) rollBackRandomly() {
-	s.deployRandomly(s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
+	s.deployRandomly(s.newRelease(pick(s, bySet, byEvent, byRollingSet), s.traits.stepSize()))
 }
 
 // deployRelease runs the command for a release, and checks its result.

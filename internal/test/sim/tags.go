@@ -20,11 +20,6 @@ func (s *step) changeTags() { s.changeTagsOf(s.pickAgent()) }
 
 // changeTagsOf replaces the tags of a host by a random number of new tags.
 func (s *step) changeTagsOf(h *host) {
-	if h.faults[tagsGroup] {
-		return
-	}
-	h.faults[tagsGroup] = true
-	defer delete(h.faults, tagsGroup)
 	want := tags{"v": strconv.Itoa(len(h.tags))}
 	if role := pick(s, roles[0], roles[1], ""); role != "" {
 		want["role"] = role
@@ -32,6 +27,16 @@ func (s *step) changeTagsOf(h *host) {
 	for i := range s.IntN(pick(s, 1, 4, 16, 60)) {
 		want[fmt.Sprint("extra-", i)] = want["v"]
 	}
+	s.replaceTags(h, want)
+}
+
+// replaceTags runs the command that changes the tags of a host. It returns false if another step is doing that.
+func (s *step) replaceTags(h *host, want tags) bool {
+	if h.faults[tagsGroup] {
+		return false
+	}
+	h.faults[tagsGroup] = true
+	defer delete(h.faults, tagsGroup)
 	args := []string{"tags"}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(want))) {
 		args = append(args, "--set", name+"="+want[name])
@@ -51,6 +56,7 @@ func (s *step) changeTagsOf(h *host) {
 		h.tags.confirmVersion(proposed)
 		s.expectf("tags are true", maps.Equal(report.Tags, want), "%s printed %v, want %v", h.name, report.Tags, want)
 	}
+	return true
 }
 
 // filter selects the targets of a command. The zero value selects all hosts.

@@ -46,6 +46,10 @@ type period struct {
 	machine  *kernel.Machine       // nil for all machines
 	isOnPath func(a, b *host) bool // limits a trouble of the network to some paths; may be nil
 	from, to time.Time
+
+	// These fields describe the trouble down.
+	isOrderly bool      // the agent has announced its stop, and was not killed
+	exitedAt  time.Time // when the agent has exited after a signal
 }
 
 // beginPeriod records the start of a trouble of a host, or of all machines if h is nil.
