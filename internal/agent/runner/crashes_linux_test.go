@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/runs/action"
+	"github.com/secgossip/secgossip/internal/test/fixture"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -221,7 +222,7 @@ func (l *crashLab) listFirstCrashes(t *testing.T) (all []crash) {
 func (l crashLab) recordBrokenProgram(t *testing.T, c crash) crash {
 	program, path := must(t)(os.ReadFile("/bin/true")), filepath.Join(t.TempDir(), "program")
 	program[18] = 0x15 // the ELF header now requires another processor
-	check(t, os.WriteFile(path, program, 0o755))
+	fixture.Write(t, path, string(program), 0o755)
 	r := l.startRunner(t, c, "", "")
 	spec := handler.Spec{Name: "A", Program: path, Filters: []handler.Filter{{Kind: handler.KindUser}}}
 	_, err := r.handlers.Update([]handler.Spec{spec}, loopback.Settings("handler-sandbox=reduced").HandlerDefaults)
