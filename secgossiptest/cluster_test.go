@@ -12,7 +12,11 @@ import (
 	"github.com/secgossip/secgossip/secgossiptest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreCurrent()) }
+func TestMain(m *testing.M) {
+	// memberlist's Shutdown does not wait for an unanswered probe, which ends only at its own timeout.
+	lastProbe := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
+	goleak.VerifyTestMain(m, goleak.IgnoreCurrent(), lastProbe)
+}
 
 func TestEventReachesAllNodesOfANewCluster(t *testing.T) {
 	receivers := make(chan string, 3)
