@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/queries"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -54,6 +55,7 @@ func (idleParts) NoteStateReport()                                    {}
 func (idleParts) NoteRootChange()                                     {}
 func (idleParts) UnauthenticatedCounts() map[string]uint64            { return nil }
 func (idleParts) RandomPeers(int) []*guard.Peer                       { return nil }
+func (idleParts) IsAwaited(pki.Name) bool                             { return false }
 func (idleParts) Understand(wire.Feature) bool                        { return true }
 func (idleParts) ReceiveReply(*guard.Peer, []byte) error              { return nil }
 func (idleParts) HasEnrollments() bool                                { return false }
