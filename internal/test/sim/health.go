@@ -138,7 +138,7 @@ func (w *world) checkAnswers(command string, at *host, f filter, r result, silen
 				h.excuseReplies(r.begunAt), cmp.Or(excuses...))
 			w.expectUnlessf(e, "healthy hosts answer", !slices.Contains(silent, h.name),
 				"%s at %s lacks %s: %v", command, at.name, h.name, r)
-			w.checkStoppedHostAwaited(at, h, r, shortestTimeout, !slices.Contains(silent, h.name))
+			w.checkStoppedHostAwaited(at, h, r, findTimeout(command), !slices.Contains(silent, h.name))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -23,9 +24,15 @@ const (
 	tagsTime = 5 * time.Second
 	// startupWait is how long a starting host expects the members that it has saved.
 	startupWait = 10 * time.Second
-	// shortestTimeout is the shortest time limit of the commands that ask all hosts.
-	shortestTimeout = 3 * time.Second
 )
+
+// findTimeout returns the shortest time limit that a command of checkAnswers has in any step.
+func findTimeout(command string) time.Duration {
+	if strings.HasSuffix(command, "--wait") {
+		return 5 * time.Second
+	}
+	return 3 * time.Second
+}
 
 // checkTagsSpread checks that some members list the tags that hosts have set since begun. Their commands have ended.
 func (s *step) checkTagsSpread(changed []*host, begun time.Time) {

@@ -138,7 +138,7 @@ func (s *step) stopAll() { s.endMostAgents("a stop", (*host).stopOrderly) }
 
 func (s *step) cutPowerOfAll() { s.endMostAgents(string(powerCut), (*host).cutPower) }
 
-// endMostAgents ends agents at once, and starts them again later. Some machines take seconds longer to boot.
+// endMostAgents ends agents at once, and starts them again later. Some machines take seconds longer for that.
 func (s *step) endMostAgents(how string, end func(*host)) {
 	hosts := slices.DeleteFunc(s.pickMostHosts(), func(h *host) bool { return h.faults[runGroup] })
 	d := s.upTo(pick[time.Duration](s, 2, 20) * time.Second)
@@ -146,13 +146,30 @@ func (s *step) endMostAgents(how string, end func(*host)) {
 	for _, h := range hosts {
 		h.faults[runGroup] = true
 	}
-	s.actAtOnce(hosts, jointSpread, end)
+	if len(hosts) == 0 {
+		return
+	}
+	s.actAtOnce(hosts, pick(s, jointSpread, jointSpread, followUpTime), end)
 	s.holdFault(d, false)
 	s.followWithCommands()
+	called := pick(s, hosts...)
 	s.actAtOnce(hosts, pick(s, jointSpread, followUpTime), func(h *host) {
 		h.startAgent()
 		delete(h.faults, runGroup)
+		if h == called {
+			s.users.Go(func() { s.waitAtStartingHost(h) })
+		}
 	})
+}
+
+// waitAtStartingHost runs a command that needs all hosts, as soon as an agent serves clients.
+func (s *step) waitAtStartingHost(h *host) {
+	time.Sleep(startTime + time.Millisecond)
+	if s.oneIn(3) {
+		s.deployRelease(s.admin, h, s.newRelease(byRollingSet, s.traits.stepSize()))
+		return
+	}
+	s.fireEvent(s.admin, h, s.newEvent("work", filter{}), pick(s, waitReceived, waitDone))
 }
 
 // renewalAge is an age at which each certificate from an invitation is due, and has not expired.
