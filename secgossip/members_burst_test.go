@@ -72,10 +72,12 @@ func TestHostsThatStopAtOnceAreNotReportedAsFailed(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startEqualHosts()
-		observers, stopping := all[:12], all[12:]
+		observers, stopping := all[:8], all[8:]
 		// A message that the queue has lost makes it likely that the next message of that host is lost too.
-		runOnAll(all, func(h *host) { h.setVersionTag("v1") })
-		time.Sleep(2*time.Minute + rand.N(time.Second))
+		for _, version := range []string{"v1", "v2", "v3"} {
+			runOnAll(all, func(h *host) { h.setVersionTag(version) })
+			time.Sleep(10*time.Second + rand.N(time.Second))
+		}
 		c.net.SetLossRate(burstLossRate)
 		runOnAll(stopping, (*host).stopToReturn)
 		time.Sleep(15 * time.Second)
