@@ -43,9 +43,9 @@ const formerPrefix = "former-"
 
 // archiveFiles renames the named files with formerPrefix. It first removes the files that already have the prefix.
 func archiveFiles(dir string, names []string) error {
-	older, err := filepath.Glob(filepath.Join(dir, formerPrefix+filePattern))
-	for _, path := range older {
-		err = errors.Join(err, os.Remove(path))
+	older, err := disk.ListMatching(dir, formerPrefix+filePattern)
+	for _, name := range older {
+		err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
 	}
 	for _, name := range names {
 		err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(dir, formerPrefix+name)))

@@ -9,7 +9,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -152,11 +151,4 @@ func fileName(first uint64) string { return fmt.Sprintf("audit-%012d.log", first
 const filePattern = "audit-*.log"
 
 // listLogFiles returns the names of the files of a chain, in order.
-func listLogFiles(dir string) (names []string, err error) {
-	all, err := filepath.Glob(filepath.Join(dir, filePattern))
-	for _, path := range all {
-		names = append(names, filepath.Base(path))
-	}
-	slices.Sort(names)
-	return names, err
-}
+func listLogFiles(dir string) ([]string, error) { return disk.ListMatching(dir, filePattern) }

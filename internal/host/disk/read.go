@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -44,4 +45,23 @@ func IsSameFile(a, b string) bool {
 	first, firstErr := os.Stat(a)
 	second, secondErr := os.Stat(b)
 	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}
+
+// ListMatching returns the sorted names in a folder that match a pattern of filepath.Match. A missing folder is empty.
+// Unlike filepath.Glob, it reports an unreadable folder, and does not treat the folder's own path as a pattern.
+func ListMatching(folder, pattern string) (names []string, _ error) {
+	entries, err := os.ReadDir(folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, entry := range entries {
+		isMatch, err := filepath.Match(pattern, entry.Name())
+		if err != nil {
+			return nil, err
+		}
+		if isMatch {
+			names = append(names, entry.Name())
+		}
+	}
+	return names, nil
 }

@@ -44,8 +44,9 @@ var publicSettings = strings.Fields(
 // AddHome adds the settings and the file list of a home.
 func (b *Bundle) AddHome(home homedir.Home) {
 	paths := []string{settings.MainConfigPath(home)}
-	if more, err := filepath.Glob(filepath.Join(home.ConfigDir(), "*")); err == nil {
-		paths = append(paths, more...)
+	entries, _ := os.ReadDir(home.ConfigDir()) // the findings report an unreadable folder
+	for _, entry := range entries {
+		paths = append(paths, filepath.Join(home.ConfigDir(), entry.Name()))
 	}
 	for _, path := range paths {
 		if content, err := settings.ReadUnchecked(path); err == nil {
