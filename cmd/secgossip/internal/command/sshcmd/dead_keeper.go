@@ -11,13 +11,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// CheckNotDeadKeeper returns an error if a new machine has the name of a keeper that is not running. The hint lists the
-// commands that replace this keeper, but only while another keeper is running. Call CheckNotEvicted first.
-func (s *NewSite) CheckNotDeadKeeper(host site.Host, listPath, packages string) error {
-	if !s.known.isDeadKeeper(host.Node) {
+// CheckNotKeeper returns an error if a new machine has the name of a keeper. For a keeper that is not running, the hint
+// lists the commands that replace it, but only while another keeper is running. Call CheckNotEvicted first.
+func (s *NewSite) CheckNotKeeper(host site.Host, listPath, packages string) error {
+	if _, err := s.known.findMember(host.Node); err != nil || !slices.Contains(s.known.keepers, string(host.Node)) {
 		return nil
 	}
 	err := fmt.Errorf("%s: %s is a keeper, which --from cannot replace", host.Place, host.Node)
+	if s.known.isLive(host.Node) {
+		return problem.New(err, "that keeper still counts as running, so choose another name for the new host. "+
+			"If it has just failed, run the command again in a minute")
+	}
 	check := problem.Do("that keeper may only be off or unreachable, so check its machine first. "+
 		"To keep {}, choose another name for the new host", host.Node)
 	if !s.known.hasLiveKeeper() {

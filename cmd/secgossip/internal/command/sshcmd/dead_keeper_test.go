@@ -35,7 +35,7 @@ func TestHintForADeadKeeperListsOnlyEvictionsThatWork(t *testing.T) {
 			},
 		}}
 		s.choice.file.Hosts = c.lines
-		err := s.CheckNotDeadKeeper(dead, "site/hosts", "")
+		err := s.CheckNotKeeper(dead, "site/hosts", "")
 		if err == nil {
 			t.Fatalf("%s: got no error, want a refusal", c.name)
 		}
@@ -55,5 +55,17 @@ func TestHintForAReusedNameReplacesNoDeadKeeperWithOneCommand(t *testing.T) {
 		if got := known.suggestReuse("web-1").String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", status, got, want)
 		}
+	}
+}
+
+func TestKeeperThatStillCountsAsRunningIsRefusedWithoutAnEviction(t *testing.T) {
+	members := []cluster.Member{{Name: "web-1", Status: "alive"}, {Name: "web-3", Status: "failed"}}
+	s := &NewSite{known: roster{keepers: []string{"web-1"}, members: members}}
+	err := s.CheckNotKeeper(site.Host{Node: "web-1"}, "site/hosts", "")
+	if hint := session.HintOf(err).String(); !strings.Contains(hint, "in a minute") || strings.Contains(hint, "evict") {
+		t.Errorf("a running keeper: got %v (%s), want a refusal without an eviction", err, hint)
+	}
+	if err := s.CheckNotKeeper(site.Host{Node: "web-3"}, "site/hosts", ""); err != nil {
+		t.Errorf("an ordinary host: got %v, want no error", err)
 	}
 }
