@@ -206,8 +206,9 @@ func portDeniedError(flag string, addr netip.AddrPort, err error) error {
 	err = fmt.Errorf("address %s: %w", addr, err)
 	// The sysctl would not help, and would take the lower ports away from other services.
 	if addr.Port() >= ports.FirstUnprivileged() || addr.Port() == 0 {
-		return problem.CannotListen.Wrap(err, "this port needs no privileges, so a security policy forbids it. {}",
-			problem.FindSecurityPolicy())
+		denied := problem.CannotListen.Wrap(err, "a security policy forbids this port. {}", problem.FindSecurityPolicy())
+		denied.Cause = "the port needs no privileges, so SELinux or AppArmor probably confines this process"
+		return denied
 	}
 	return problem.CannotListen.Wrap(err,
 		"the agent drops root privileges before it listens: specify a port above 1023 with --{}, "+

@@ -38,8 +38,20 @@ func SuggestAccessFix(forUser string) problem.Fix {
 	if os.Geteuid() != 0 {
 		return problem.Do(forUser)
 	}
-	return problem.Do("this host refuses even root. {}. In a container, root may lack CAP_DAC_OVERRIDE",
+	return SuggestRootFix()
+}
+
+// SuggestRootFix returns the hint for a permission error that root gets.
+func SuggestRootFix() problem.Fix {
+	return problem.Do("this host refuses even root. {}, an immutable file (lsattr), or a missing CAP_DAC_OVERRIDE",
 		problem.FindSecurityPolicy())
+}
+
+// IsRootRefused reports whether this process is root, and err is a permission error of an operation on a file.
+func IsRootRefused(err error) bool {
+	_, isOfLink := errors.AsType[*os.LinkError](err)
+	_, isOfPath := errors.AsType[*fs.PathError](err)
+	return os.Geteuid() == 0 && (isOfLink || isOfPath) && errors.Is(err, fs.ErrPermission)
 }
 
 // folderOf returns the folder of the path in err, or "." if err contains no path.

@@ -90,6 +90,9 @@ func (s staging) restoreAfter(cause error, copies string, reload func() error) e
 		return problem.New(cause, "the previous files were restored, but the agent did not reload them; "+
 			"to see why, run {}", problem.Here("secgossip doctor"))
 	}
+	if disk.IsRootRefused(cause) {
+		return problem.New(cause, "the host kept its previous files; {}", disk.SuggestRootFix())
+	}
 	return problem.New(cause, "the host kept its previous files; fix the problem and run the command again")
 }
 
