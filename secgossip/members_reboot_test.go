@@ -2,6 +2,7 @@ package secgossip
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,6 +102,24 @@ func TestKeeperThatHasMetOnlyAnOrdinaryHostWaitsForTheOtherKeeper(t *testing.T) 
 				time.Sleep(time.Millisecond)
 			}
 			c.wantValues("as soon as the values are current", "deploy=v2 other=v1", h)
+		}
+	})
+}
+
+func TestHostThatStopsWithAllOthersIsNoFailureAfterTheirRestart(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		c.net.SetDelay(10*time.Millisecond, 15*time.Millisecond)
+		var stops sync.WaitGroup
+		for _, h := range []*host{a, b, d} {
+			stops.Go(h.stopToReturn)
+		}
+		stops.Wait()
+		a.start()
+		b.start()
+		time.Sleep(2 * time.Minute)
+		if m, _ := a.node.Member(d.name); m.Status != StatusLeft || m.State != StateAway {
+			t.Errorf("got the status %s (%s) for the host that stays off, want left (away)", m.Status, m.State)
 		}
 	})
 }
