@@ -79,10 +79,14 @@ func askHistory(ctx context.Context, s *session.Session, name string, take func(
 const rollbackCheckTimeout = 3 * time.Second
 
 // IsFitForRollback reports whether a hint may set a name to text on all hosts at once. It returns false if that text
-// has failed on a host, or if no host answers. stored is the current value. It also asks after an interrupt.
+// has failed on a host, if no host answers, or if the agent may have missed a later value. stored is the current value.
+// It also asks after an interrupt.
 func IsFitForRollback(ctx context.Context, s *session.Session, stored *secgossipv1.Value, text []byte) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackCheckTimeout)
 	defer cancel()
+	if MayHaveOldValues(ctx, s, stored.GetName()) {
+		return false
+	}
 	hasAnswer, hasFailed := false, false
 	// After an error, the answers so far count.
 	_, _ = askHistory(ctx, s, stored.GetName(), func(_ string, p *secgossipv1.ValueProgress) {
