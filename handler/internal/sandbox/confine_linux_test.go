@@ -114,7 +114,9 @@ func TestLimitsHold(t *testing.T) {
 
 func TestForkBombIsHarmless(t *testing.T) {
 	needRoot(t)
-	needNamespaces(t)
+	if !hostIsolation().hasUserNamespace() || !kernelCountsPerNamespace() {
+		missing.Skipf(t, "without a cgroup, the limit of processes needs user namespaces and Linux 5.14")
+	}
 	// Use another user than the other tests, because the kernel may count all processes of a user on the
 	// host.
 	const user = "daemon"
