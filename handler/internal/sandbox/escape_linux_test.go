@@ -300,7 +300,9 @@ func TestEscapesAreContained(t *testing.T) {
 				bare.SysProcAttr = victim.SysProcAttr
 			}
 			out, err := runAttackCommand(bare, x)
-			if strings.Contains(out, absentMark) || strings.Contains(out, unix.EPROTONOSUPPORT.Error()) {
+			isSwitchedOff := (attack == "MPTCP" && !hasMultipathTCP()) ||
+				(attack == "IPv6" && strings.Contains(out, unix.EAFNOSUPPORT.Error()))
+			if isSwitchedOff || strings.Contains(out, absentMark) || strings.Contains(out, unix.EPROTONOSUPPORT.Error()) {
 				t.Skip("this kernel has nothing of the kind")
 			}
 			if err != nil || !strings.HasPrefix(out, escapedMark) {
