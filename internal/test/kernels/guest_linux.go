@@ -108,7 +108,8 @@ func runGuest() int {
 	if problem := seen.readInfo(ctx); problem != nil {
 		fmt.Println("info:", problem)
 	}
-	seen.Escapes = tryEscapes(ctx)
+	escapeTests := map[string]string{sandboxTests: "Escape", networkTests: "TestConfinedProcess"}
+	seen.Escapes = runTests(ctx, escapeTests, os.Args[1:])
 	text, problem := json.Marshal(seen)
 	if err = errors.Join(err, problem, os.WriteFile("/dev/ttyS1", text, 0)); err != nil {
 		fmt.Println("report:", err)
@@ -166,21 +167,27 @@ func (r *report) readInfo(ctx context.Context) (err error) {
 	return nil
 }
 
-// tryEscapes runs the escape tests of the handler sandbox and the network process. If the program has an
-// argument, it runs the tests that match it instead. It prints only the output of tests that do not pass.
-func tryEscapes(ctx context.Context) outcome {
+// runTests runs each test program with its pattern, and prints only the output of tests that do not pass. A pattern
+// without a match is a failure, so that a renamed test cannot drop out unnoticed. If args has a pattern, that pattern
+// replaces the others, and needs a match in only one program.
+func runTests(ctx context.Context, patterns map[string]string, args []string) outcome {
 	var all testCounts
-	for program, tests := range map[string]string{sandboxTests: "Escape", networkTests: "TestSettled"} {
-		if len(os.Args) > 1 {
-			tests = os.Args[1]
+	for program, pattern := range patterns {
+		if len(args) > 0 {
+			pattern = args[0]
 		}
-		cmd := exec.CommandContext(ctx, program, "-test.run", tests, "-test.v", "-test.timeout", bootTimeout.String())
+		cmd := exec.CommandContext(ctx, program, "-test.run", pattern, "-test.v", "-test.timeout", bootTimeout.String())
 		cmd.Dir = "/tmp"
 		text, err := cmd.CombinedOutput()
+		before := all
 		fmt.Print(all.addTestOutput(string(text)))
-		if err != nil {
+		switch {
+		case err != nil:
 			fmt.Println(program, err)
 			all.failCount = max(all.failCount, 1) // a panic prints no FAIL line for a test
+		case all == before && len(args) == 0:
+			fmt.Printf("%s has no test that matches %q\n", program, pattern)
+			all.failCount++
 		}
 	}
 	return all.outcome()
