@@ -46,7 +46,7 @@ func evictAlice(t *testing.T, s *service) *secgossipv1.RevokeResponse {
 	r := newTestEnrollments(t).newRevocation(secgossip.VerbEvict, "alice")
 	r.isClient, r.withInvited = true, true
 	s.askKeepersForEnrollments(r, s.fetchQuickly)
-	answer, err := s.revokeTarget(t.Context(), r)
+	answer, err := s.executeRevocationRequest(t.Context(), r)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func (s *service) fetchPatiently() (enrollments.List, []string, error) {
 }
 
 // askKeepersForEnrollments updates r with the enrollment lists of all keepers.
-func (s *service) askKeepersForEnrollments(r *revocationTarget, fetch enrollmentFetcher) {
+func (s *service) askKeepersForEnrollments(r *revocationRequest, fetch enrollmentFetcher) {
 	r.trust, r.now = s.Trust, time.Now()
 	if rpcauth.IsInvitation(r.name) {
 		r.uses, _ = s.Runner.InvitationUses(s.Context, r.name) // unknown after an error

@@ -12,10 +12,10 @@ import (
 )
 
 // invitees returns the valid enrollments that the client or the invitation has enrolled, directly or indirectly.
-func (r *revocationTarget) invitees() enrollments.List { return r.filterValid(r.listGuests()) }
+func (r *revocationRequest) invitees() enrollments.List { return r.filterValid(r.listGuests()) }
 
 // listGuests is like invitees, but includes invalid enrollments. It omits the caller and its guests.
-func (r *revocationTarget) listGuests() enrollments.List {
+func (r *revocationRequest) listGuests() enrollments.List {
 	if r.uses.IsKnown {
 		hosts := slices.DeleteFunc(r.enrollments.FindByKeys(r.uses.Keys), r.isCaller)
 		return append(hosts, r.enrollments.GuestsOf(hosts.Keys(), enrollments.Key(r.caller.Key))...)
@@ -23,12 +23,12 @@ func (r *revocationTarget) listGuests() enrollments.List {
 	return r.enrollments.InvitedBy(pki.Name(r.name), r.caller.Key)
 }
 
-func (r *revocationTarget) filterValid(all enrollments.List) enrollments.List {
+func (r *revocationRequest) filterValid(all enrollments.List) enrollments.List {
 	return all.Usable(r.trust, r.now)
 }
 
 // findSurvivingGuests returns the guests that must end with the client, and are not revoked yet.
-func (r *revocationTarget) findSurvivingGuests() enrollments.List {
+func (r *revocationRequest) findSurvivingGuests() enrollments.List {
 	if !r.withInvited || !r.isClient {
 		return nil
 	}
@@ -39,13 +39,13 @@ func (r *revocationTarget) findSurvivingGuests() enrollments.List {
 
 // buildInviteeEvictions returns eviction requests for the hosts and clients that the revoked client has invited. The
 // requests do not affect identities that received one of these names later.
-func (r *revocationTarget) buildInviteeEvictions() []secgossip.RevocationRequest {
+func (r *revocationRequest) buildInviteeEvictions() []secgossip.RevocationRequest {
 	return evictions.BuildRequests(r.findSurvivingGuests(), r.filterValid(r.enrollments), r.reason, r.now)
 }
 
 // mayInvite reports whether the client has a grant that allows invitations. It returns true if the client's
 // grants are unknown.
-func (r *revocationTarget) mayInvite() bool {
+func (r *revocationRequest) mayInvite() bool {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(enrollment enrollments.Enrollment) bool {
 		return slices.ContainsFunc(enrollment.Grants, func(g rpcauth.Grant) bool {
@@ -57,7 +57,7 @@ func (r *revocationTarget) mayInvite() bool {
 
 // possibleInvitees returns the valid enrollments that the client may have invited. They are not older than
 // the client and have no recorded inviter.
-func (r *revocationTarget) possibleInvitees() enrollments.List {
+func (r *revocationRequest) possibleInvitees() enrollments.List {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	if len(own) == 0 || !r.mayInvite() {
 		return nil

@@ -48,27 +48,27 @@ func (b *testEnrollments) enroll(grant, name, by string) {
 }
 
 // newRevocation returns a revocation request from the client "operator".
-func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocationTarget {
+func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocationRequest {
 	key := keyOf("operator")
-	return &revocationTarget{
+	return &revocationRequest{
 		verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
 		work:   context.Background(),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
 }
 
-// formatOrders formats each order as "kind:name:key", where key is the name that was passed to keyOf.
-func formatOrders(orders []secgossip.RevocationRequest) string {
+// formatRequests formats each request as "kind:name:key", where key is the name that was passed to keyOf.
+func formatRequests(requests []secgossip.RevocationRequest) string {
 	var all []string
-	for _, order := range orders {
+	for _, request := range requests {
 		kind, key := pki.KindNode, ""
-		if order.Client {
+		if request.Client {
 			kind = pki.KindClient
 		}
-		if order.Key != ([32]byte{}) {
-			key, _, _ = strings.Cut(string(order.Key[:]), " ")
+		if request.Key != ([32]byte{}) {
+			key, _, _ = strings.Cut(string(request.Key[:]), " ")
 		}
-		all = append(all, fmt.Sprintf("%s:%s:%s", kind, order.Name, key))
+		all = append(all, fmt.Sprintf("%s:%s:%s", kind, request.Name, key))
 	}
 	return strings.Join(all, " ")
 }
@@ -113,7 +113,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 		r := b.newRevocation(test.verb, test.name)
 		r.nodeKey = test.nodeKey
 		r.chooseIdentity(test.kind, test.nodeKey != [32]byte{}, false, revoked)
-		if got := formatOrders(r.buildRequests()); got != test.want || r.isUnknown != test.unknown {
+		if got := formatRequests(r.buildRequests()); got != test.want || r.isUnknown != test.unknown {
 			t.Errorf("%s %s %s: got %q, want %q; unknown: %t", test.verb, test.kind, test.name, got, test.want, r.isUnknown)
 		}
 	}
@@ -138,14 +138,14 @@ func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 	r := b.newRevocation("evict", "alice")
 	r.chooseIdentity(anyKind, false, false, nil)
 	r.withInvited = true
-	orders := r.buildInviteeEvictions()
-	// Another valid host is called web-2, so that order names only the key.
-	if got, want := formatOrders(orders), "client:backdoor:backdoor node:key.7765622d32207765:web-2"; got != want {
+	requests := r.buildInviteeEvictions()
+	// Another valid host is called web-2, so that request names only the key.
+	if got, want := formatRequests(requests), "client:backdoor:backdoor node:key.7765622d32207765:web-2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, one := range b.list {
-		if one.Key == keyOf("web-2'") && !one.IssuedBefore().After(orders[1].Before) {
-			t.Errorf("the web-2 of today was issued before %s", orders[1].Before)
+		if one.Key == keyOf("web-2'") && !one.IssuedBefore().After(requests[1].Before) {
+			t.Errorf("the web-2 of today was issued before %s", requests[1].Before)
 		}
 	}
 	signed := b.now.Add(pki.Backdate)

@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// revocationTarget resolves the name in a revocation request to the node and client that have it, and to the
-// identities that the client invited.
-type revocationTarget struct {
+// revocationRequest is a caller's request to revoke a name. It yields a secgossip.RevocationRequest for the node and
+// the client that have the name, and for each identity that the client invited.
+type revocationRequest struct {
 	verb   secgossip.Verb
 	name   string
 	reason string
@@ -47,7 +47,7 @@ type revocationTarget struct {
 
 // findIdentity looks up the node and the client that have the name r.name. kind restricts the result unless
 // it is anyKind. It returns an error if the caller was revoked while this keeper waited for other keepers.
-func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
+func (s *service) findIdentity(r *revocationRequest, kind pki.Kind) error {
 	s.askKeepersForEnrollments(r, s.fetchQuickly)
 	if r.caller.Recheck() != nil {
 		return connect.NewError(connect.CodeUnauthenticated, string(rpcauth.Unauthenticated))
@@ -67,18 +67,18 @@ func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
 	r.chooseIdentity(kind, isNode, wasNode, s.Node.Revocations())
 	r.isProtected = r.isNode && r.verb != secgossip.VerbUnban &&
 		(r.name == s.Node.Name() || s.Trust.ListMark() != pki.ListMark{} && hasIssuer)
-	// The order for such a keeper fails. A revocation of only its client would hide that.
+	// The request for such a keeper fails. A revocation of only its client would hide that.
 	r.isClient = r.isClient && !r.isProtected
 	return nil
 }
 
-func (r *revocationTarget) isToken() bool {
+func (r *revocationRequest) isToken() bool {
 	return isTokenName(r.name)
 }
 
 // chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity
 // counts only if no valid identity has the name.
-func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
+func (r *revocationRequest) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
 	isClient, wasClient := r.isToken() || rpcauth.IsInvitation(r.name), false
 	for _, enrollment := range r.enrollments {
@@ -123,17 +123,17 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 
 // buildRequests returns the revocation requests for the name. They also revoke the keys of the node and the client, so
 // that these keys cannot be used under another name.
-func (r *revocationTarget) buildRequests() (orders []secgossip.RevocationRequest) {
+func (r *revocationRequest) buildRequests() (requests []secgossip.RevocationRequest) {
 	if r.isNode {
-		orders = r.buildRequestsForKind(pki.KindNode)
+		requests = r.buildRequestsForKind(pki.KindNode)
 	}
 	if r.isClient {
-		orders = append(orders, r.buildRequestsForKind(pki.KindClient)...)
+		requests = append(requests, r.buildRequestsForKind(pki.KindClient)...)
 	}
-	return orders
+	return requests
 }
 
-func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.RevocationRequest {
+func (r *revocationRequest) buildRequestsForKind(kind pki.Kind) []secgossip.RevocationRequest {
 	isNode := kind == pki.KindNode
 	byName := secgossip.RevocationRequest{
 		Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason, Before: r.cutoff,
@@ -142,9 +142,9 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 	for _, enrollment := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
 		if enrollment.IsUsable(r.trust, r.now) && (!isNode || enrollment.Key != r.nodeKey) &&
 			!r.isCaller(enrollment) && r.verb != secgossip.VerbUnban {
-			order := byName
-			order.Key = enrollment.Key
-			byKey = append(byKey, order)
+			request := byName
+			request.Key = enrollment.Key
+			byKey = append(byKey, request)
 		}
 	}
 	if hasRecord := isNode && r.nodeKey != [32]byte{}; hasRecord || len(byKey) == 0 {
@@ -155,7 +155,7 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 }
 
 // isCaller reports whether the enrollment has the caller's key.
-func (r *revocationTarget) isCaller(enrollment enrollments.Enrollment) bool {
+func (r *revocationRequest) isCaller(enrollment enrollments.Enrollment) bool {
 	return r.caller.Key.Equal(ed25519.PublicKey(enrollment.Key[:]))
 }
 
