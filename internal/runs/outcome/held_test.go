@@ -12,7 +12,7 @@ func TestOnlyAHeldAnswerRulesOutNotes(t *testing.T) {
 	}{
 		{"held, without notes", b.AnswerHeld, clean, clean},
 		{"held, with notes", b.AnswerHeld, noted, noted},
-		{"plain, or from an earlier release", b.Answer, clean, noted},
+		{"plain", b.Answer, clean, noted},
 	} {
 		b.Change(number(1), func(o *Outcome) { *o = c.stored })
 		answer, err := c.answer(EncodeQuestion([]ID{number(1)}))
