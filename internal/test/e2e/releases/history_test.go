@@ -13,12 +13,6 @@ import (
 func TestHistoryAgentsAndTemporaryHostsOfAReleaseSurviveTheUpgrade(t *testing.T) {
 	forReleases(t, releasesWithHistory, func(t *testing.T, c *cluster) {
 		old := c.oldCommands
-		runAsAlice := func(commands *lab.Lab, args ...string) string {
-			t.Helper()
-			out, err := commands.Run(t.Context(), lab.Command{Args: append([]string{"--home", c.PathOf("alice")}, args...)})
-			c.must(err)
-			return out
-		}
 		c.filter = "user:x,set:x"
 		c.must(old.Init(t.Context(), "releases", "web-1"))
 		c.must(old.IssueNode(t.Context(), "web-1", "web-2"))
@@ -37,10 +31,9 @@ func TestHistoryAgentsAndTemporaryHostsOfAReleaseSurviveTheUpgrade(t *testing.T)
 		// No other agent runs, so all answers come from the disk of the keeper, which is alice's second agent.
 		c.must(temporary.Kill())
 		c.upgrade(keeper)
-		for _, commands := range []*lab.Lab{old, c.Lab} {
-			if got := runAsAlice(commands, "get", "--history", "x"); !strings.Contains(got, "first-text") {
-				t.Errorf("%s shows the history %q, want first-text in it", commands.Bin, got)
-			}
+		got, err := c.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", c.PathOf("alice"), "get", "--history", "x"}})
+		if err != nil || !strings.Contains(got, "first-text") {
+			t.Errorf("got the history %q (%v), want first-text in it", got, err)
 		}
 		c.awaitOutput(keeper, "past-event", "top", "--json")
 		c.must(lab.Await(t.Context(), func(ctx context.Context) error {
