@@ -29,6 +29,13 @@ func (c *contact) noteSummary() {
 	c.last = time.Now()
 }
 
+// lastSilenceEnd returns when summaries began to arrive after the latest silence.
+func (c *contact) lastSilenceEnd() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.first
+}
+
 // isSteady reports whether summaries have arrived for at least minContact, and still arrive.
 func (c *contact) isSteady() bool {
 	c.mu.Lock()

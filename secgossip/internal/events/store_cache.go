@@ -87,7 +87,19 @@ func (s *store) dropOriginLocked(origin wire.Origin) {
 			s.counts.unorderedEvents.Add(1)
 		}
 	}
+	s.forgetOriginLocked(origin)
+}
+
+func (s *store) forgetOriginLocked(origin wire.Origin) {
+	s.lastForgotten = laterOf(s.lastForgotten, s.origins[origin].lastActive)
 	delete(s.origins, origin)
+}
+
+// forgottenUntil returns the latest arrival or expiry time of the events whose origin the store has removed.
+func (s *store) forgottenUntil() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastForgotten
 }
 
 // expire drops expired events. It forgets stopped origins, and marks running origins as idle, after
@@ -108,7 +120,7 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 			continue
 		}
 		if !runs(origin) {
-			delete(s.origins, origin)
+			s.forgetOriginLocked(origin)
 		} else if !o.isIdle && len(o.laterSequences) == 0 { // keep the sequence number for the next event
 			o.isIdle = true
 		}

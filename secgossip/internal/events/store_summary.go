@@ -21,10 +21,10 @@ func isInRange(origin wire.Origin, t wire.Summary) bool {
 }
 
 // historySummary returns the summary for a history request, for the origins whose key hints are between first and
-// last. It hides the gaps that do not count as missed events.
-func (s *store) historySummary(first, last [8]byte) wire.Summary {
+// last. It hides the gaps from before the first run of this node. atStart is the result of origins.sequencesAtStart.
+func (s *store) historySummary(first, last [8]byte, atStart map[wire.Origin]uint32) wire.Summary {
 	return s.buildSummary(first, last, func(o *originEvents, origin wire.Origin) wire.SummaryEntry {
-		return o.entryFrom(origin, o.missedFrom)
+		return o.entryFrom(origin, min(o.missedFrom, atStart[origin]))
 	})
 }
 

@@ -13,12 +13,12 @@ import (
 func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	texts := make(map[*problem.Declaration][]string)
 	counts := make(map[*problem.Declaration]uint64)
-	for _, missed := range m.config.Owner.MissedEvents() {
+	for _, missed := range mergePayloads(m.config.Owner.MissedEvents()) {
 		kind := classifyMissed(missed)
 		texts[kind] = append(texts[kind], describeMissed(missed))
 		counts[kind] += missed.Count
 	}
-	for _, kind := range []*problem.Declaration{problem.EventsExpired, problem.EventsLost, problem.ArgumentsMissed} {
+	for _, kind := range []*problem.Declaration{problem.EventsExpired, problem.EventsLost} {
 		if len(texts[kind]) > 0 {
 			all = append(all, kind.New(missedEventsText(counts[kind]), joinLatestFirst(texts[kind])))
 		}
@@ -26,12 +26,21 @@ func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	return all
 }
 
+// mergePayloads merges the entries of each name. The merged entry takes the position of the latest entry.
+func mergePayloads(entries []persist.MissedEvent) (merged []persist.MissedEvent) {
+	for _, missed := range entries {
+		if i := slices.IndexFunc(merged, missed.HasSameSubject); i >= 0 {
+			missed.Merge(merged[i])
+			merged = slices.Delete(merged, i, i+1)
+		}
+		merged = append(merged, missed)
+	}
+	return merged
+}
+
 func classifyMissed(missed persist.MissedEvent) *problem.Declaration {
-	switch {
-	case missed.Name == "":
+	if missed.Name == "" {
 		return problem.EventsLost
-	case missed.IsOvertaken:
-		return problem.ArgumentsMissed
 	}
 	return problem.EventsExpired
 }

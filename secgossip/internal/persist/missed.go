@@ -1,6 +1,9 @@
 package persist
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // MaxMissedIDs is the maximum number of ids in a MissedEvent.
 const MaxMissedIDs = 32
@@ -19,9 +22,22 @@ type MissedEvent struct {
 	// IDs are the ids of the latest events, at most MaxMissedIDs.
 	IDs [][16]byte `cbor:"8,keyasint,omitempty"`
 
-	// Payload is the SHA-256 of the payload of the latest event. It is nil in the files of earlier versions.
+	// Payload is the SHA-256 of the payload of the events. It is nil if the events may have different payloads.
 	Payload []byte `cbor:"9,keyasint,omitempty"`
+}
 
-	// IsOvertaken is true if each payload of the name is a separate job, and another payload has arrived since.
-	IsOvertaken bool `cbor:"-"`
+// HasSameSubject reports whether two groups have the same name or, without a name, the same origin.
+func (m *MissedEvent) HasSameSubject(other MissedEvent) bool {
+	return m.Name == other.Name && (m.Name != "" || m.Origin == other.Origin)
+}
+
+// Merge adds the events of a group that the node has noticed earlier.
+func (m *MissedEvent) Merge(earlier MissedEvent) {
+	m.Count += earlier.Count
+	m.LTime = max(m.LTime, earlier.LTime)
+	if earlier.IssuedAt.After(m.IssuedAt) {
+		m.IssuedAt, m.Principal, m.Origin = earlier.IssuedAt, earlier.Principal, earlier.Origin
+	}
+	m.IDs = slices.Concat(earlier.IDs, m.IDs)
+	m.IDs = m.IDs[max(0, len(m.IDs)-MaxMissedIDs):]
 }
