@@ -56,7 +56,7 @@ func measureDay(ctx context.Context, s system) ([]figure, error) {
 	idle, err := sampleIdle(ctx, s)
 	const what = "after the events of a day: "
 	return []figure{
-		{what + "resident memory of an agent", "MiB", idle.resident},
-		{what + "its share of it (Pss)", "MiB", idle.share},
+		{what + "private memory of an agent", "MiB", idle.anonymous},
+		{what + "the same with its share of the program (Pss)", "MiB", idle.share},
 	}, err
 }

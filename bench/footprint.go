@@ -33,8 +33,8 @@ var footprint = []measurement{{"idle", measureIdle}, {"memory after events", mea
 
 // idleUsage holds the averages of one idle agent.
 type idleUsage struct {
-	busy                       float64 // processor time in ms/s
-	resident, share, anonymous float64 // RSS, Pss and anonymous memory in MiB
+	busy             float64 // processor time in ms/s
+	share, anonymous float64 // Pss and anonymous memory in MiB
 }
 
 func measureIdle(ctx context.Context, s system) ([]figure, error) {
@@ -44,8 +44,8 @@ func measureIdle(ctx context.Context, s system) ([]figure, error) {
 	}
 	idle, err := sampleIdle(ctx, s)
 	return []figure{
-		{"resident memory of an idle agent", "MiB", idle.resident},
-		{"its share of it (Pss)", "MiB", idle.share},
+		{"private memory of an idle agent", "MiB", idle.anonymous},
+		{"the same with its share of the program (Pss)", "MiB", idle.share},
 		{"processor of an idle agent", "ms/s", idle.busy},
 	}, err
 }
@@ -55,7 +55,7 @@ func measureMemoryAfterEvents(ctx context.Context, s system) ([]figure, error) {
 		return nil, err
 	}
 	idle, err := sampleIdle(ctx, s)
-	return []figure{{"anonymous memory after 12,000 events", "MiB", idle.anonymous}}, err
+	return []figure{{"private memory after 12,000 events", "MiB", idle.anonymous}}, err
 }
 
 // sampleIdle leaves the agents idle for idleTime, and measures them meanwhile.
@@ -64,11 +64,10 @@ func sampleIdle(ctx context.Context, s system) (idle idleUsage, err error) {
 	const looks = int(idleTime / sampleEvery)
 	before, weight := threadTime(s), 1/float64(looks*s.size()<<20)
 	for range looks {
-		_, resident, share, err := usage(s)
+		_, share, err := usage(s)
 		if err := errors.Join(err, wait(ctx, sampleEvery)); err != nil {
 			return idle, err
 		}
-		idle.resident += resident * weight
 		idle.share += share * weight
 		idle.anonymous += anonymousMemory(s) * weight
 	}

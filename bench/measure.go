@@ -216,23 +216,24 @@ func percentile[T cmp.Ordered](all []T, p int) T {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// usage returns the total CPU time, resident memory and Pss of all agents and their child processes. Pss
-// divides each shared page, such as program code, among the processes that map it.
-func usage(s system) (busy time.Duration, memory, share float64, err error) {
+// usage returns the total CPU time and Pss of all agents and their child processes. Pss divides
+// each shared page, such as program code, among the processes that map it.
+func usage(s system) (busy time.Duration, share float64, err error) {
 	for agent := range s.size() {
 		for _, pid := range processTree(s.pid(agent)) {
-			b, m, err := usageOf(pid)
+			b, err := processorTime(pid)
 			if err != nil {
-				return 0, 0, 0, err
+				return 0, 0, err
 			}
 			p, err := shareOf(pid)
 			if err != nil {
-				return 0, 0, 0, err
+				return 0, 0, err
 			}
-			busy, memory, share = busy+b, memory+m, share+p
+			busy += b
+			share += p
 		}
 	}
-	return busy, memory, share, nil
+	return busy, share, nil
 }
 
 // shareOf returns the Pss of a process in bytes. It needs root for a non-dumpable process, such as
@@ -254,28 +255,19 @@ func shareOf(pid int) (float64, error) {
 // ticks is the number of clock ticks per second (USER_HZ). It is 100 on all architectures that Go supports.
 const ticks = 100
 
-func usageOf(pid int) (busy time.Duration, memory float64, err error) {
-	fields, err := statOf(pid)
-	if err != nil {
-		return 0, 0, err
-	}
-	var numbers [3]float64
-	for i, field := range []int{11, 12, 21} { // user time, system time, resident pages; see proc_pid_stat(5)
-		if numbers[i], err = strconv.ParseFloat(fields[field], 64); err != nil {
-			return 0, 0, err
-		}
-	}
-	busy = time.Duration((numbers[0] + numbers[1]) / ticks * float64(time.Second))
-	return busy, numbers[2] * float64(os.Getpagesize()), nil
-}
+// processorTime returns the user and system time of a process.
+func processorTime(pid int) (time.Duration, error) { return sumTicks(pid, 11) }
 
 // endedChildren returns the CPU time of all exited descendants of a process.
-func endedChildren(pid int) (busy time.Duration, err error) {
+func endedChildren(pid int) (time.Duration, error) { return sumTicks(pid, 13) }
+
+// sumTicks adds the user time at this index of statOf and the system time that follows it; see proc_pid_stat(5).
+func sumTicks(pid, index int) (busy time.Duration, err error) {
 	fields, err := statOf(pid)
 	if err != nil {
 		return 0, err
 	}
-	for _, field := range fields[13:15] { // user and system time of the children
+	for _, field := range fields[index : index+2] {
 		number, err := strconv.ParseFloat(field, 64)
 		if err != nil {
 			return 0, err

@@ -139,7 +139,7 @@ func countDeliveries(ctx context.Context, events <-chan string, mark string) del
 
 // totalCPUTime returns the CPU time that all agents and this process have used.
 func totalCPUTime(s system) (time.Duration, error) {
-	agents, _, _, err := usage(s)
+	agents, _, err := usage(s)
 	var own syscall.Rusage
 	err = errors.Join(err, syscall.Getrusage(syscall.RUSAGE_SELF, &own))
 	return agents + time.Duration(own.Utime.Nano()+own.Stime.Nano()), err

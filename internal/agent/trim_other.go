@@ -1,6 +1,0 @@
-//go:build !linux
-
-package agent
-
-// startTrimming does nothing on this platform.
-func startTrimming() (stop func()) { return func() {} }
