@@ -76,7 +76,7 @@ func ParseRole(s string) (Role, error) {
 }
 
 // checkRoles checks that the roles in a credential are within the limits, sorted and unique. It accepts unknown roles,
-// which allow nothing. Otherwise older members would reject a node with a new role during an upgrade.
+// which allow nothing. A later release can therefore add a role without splitting the cluster.
 func checkRoles(roles []Role) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("%d roles, the limit is %d", len(roles), maxRoles)

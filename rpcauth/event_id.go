@@ -12,7 +12,7 @@ import (
 //
 //	random 7 | idMarker 4 | hash of the client's key 4 | random, or the index in a batch 1
 //
-// Clients of earlier releases draw all 16 bytes at random.
+// Stored events of earlier releases have 16 random bytes instead.
 const (
 	idMarkerOffset = 7
 	idHashOffset   = 11

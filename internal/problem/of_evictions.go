@@ -5,8 +5,8 @@ var (
 	EvictionUnconfirmed = declare(Declaration{
 		Code: "eviction-unconfirmed", Severity: Warning, Kind: Security, Key: "unconfirmed eviction",
 		Text:  "keeper {1} has not confirmed the eviction of {2}, and may still issue identities for it",
-		Cause: "that keeper is down, was pruned, is unreachable or is running an old version",
-		Fix: Do("start or upgrade it. If it is gone for good, run {}. If it is up but cannot reach the cluster, "+
+		Cause: "that keeper is down, was pruned or is unreachable",
+		Fix: Do("start it. If it is gone for good, run {}. If it is up but cannot reach the cluster, "+
 			"close its ports or treat it as stolen: {}",
 			OnKeeper("secgossip evict NAME"), Here("secgossip evict NAME --root-file FILE --since TIME")),
 	})

@@ -11,8 +11,7 @@ import (
 )
 
 // If the cluster has trust lists, the keeper sends them after its answer. A new host then never accepts an identity
-// that a list has invalidated. The lists are not part of the answer, because its size is limited and earlier releases
-// reject unknown fields. Those releases close the connection after the answer. Protocol 12.2.
+// that a list has invalidated. The lists are not part of the answer, because its size is limited. Protocol 12.2.
 
 // appendTrustLists splits each list into messages of at most maxMessage bytes, and appends them. An empty
 // message ends each list, and a second empty message ends the sequence. Without lists it appends nothing.

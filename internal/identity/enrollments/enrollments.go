@@ -185,8 +185,7 @@ func (e *Enrollment) IsRevoked(trust *pki.Trust) bool {
 // node is usable as long as it can still renew.
 func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 	issuance := pki.Issuance{Kind: e.Kind, Name: e.Name, Key: e.Key[:], NotBefore: time.Unix(e.Begin, 0)}
-	// An enrollment does not store its pki.ListMark, because older keepers would reject the extra field. The time of
-	// issue shows whether the signer had the trust list.
+	// An enrollment has no field for its pki.ListMark. The time of issue shows whether the signer had the trust list.
 	if e.IssuedBefore().After(trust.MarkedSince()) {
 		issuance.Mark = trust.ListMark()
 	}

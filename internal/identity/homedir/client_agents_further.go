@@ -15,8 +15,7 @@ import (
 )
 
 // The file client/further-agents lists the fallback agents that a client calls if its first agent fails. Each
-// line is NODE@HOST:PORT. The file client/rpc-addr holds only the first agent, because earlier versions read
-// that file.
+// line is NODE@HOST:PORT. The file client/rpc-addr holds only the first agent.
 
 // MaxClientAgents is the maximum number of agents of one client. Each command connects to all of them.
 const MaxClientAgents = 8

@@ -148,7 +148,7 @@ func joinByID(reports []Change) (changes []Change) {
 }
 
 // joinSteps joins the steps of each rollout. A rollout has one event for each step, and then stores the value. Steps
-// have the same Lamport time. The value and the steps on older agents lack it, so their text and their hosts decide.
+// have the same Lamport time. The value lacks it, so its text and its hosts decide.
 func joinSteps(steps []Change) (changes []Change) {
 	type rollout struct {
 		index    int

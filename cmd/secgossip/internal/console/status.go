@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -57,13 +55,8 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 	if len(v.VanishedNodes) > 0 {
 		fmt.Fprintf(w, "\nNote: %s.\n", VanishedText(v.VanishedNodes))
 	}
-	// Group the features by hint, because one upgrade enables several features.
-	byNext := make(map[string]string)
-	for _, feature := range v.HeldBack {
-		byNext[feature.FormatStep()] += fmt.Sprintf("Note: %s.\n", term.SafeText(feature.Description))
-	}
-	for _, next := range slices.Sorted(maps.Keys(byNext)) {
-		fmt.Fprintf(w, "\n%s  hint: %s\n", byNext[next], term.SafeText(next))
+	for _, note := range v.HeldBack {
+		fmt.Fprintf(w, "\nNote: %s.\n  hint: %s\n", term.SafeText(note.Description), term.SafeText(note.FormatStep()))
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // Only a client invites. So `evict node NAME --with-invited` leaves the guests of the client NAME valid.
 
 // listGuests returns the valid hosts and clients that the client with the revoked name has invited, directly or
-// indirectly. It returns nothing unless an administrator calls an upgraded keeper.
+// indirectly. It returns nothing unless an administrator calls a keeper.
 func (c *revokeCommand) listGuests(ctx context.Context) (guests []string) {
 	var answer *secgossipv1.ListEnrollmentsResponse
 	// The revocation reports an unreachable agent.
