@@ -95,3 +95,50 @@ func hiddenMembers(t *testing.T, alias *doc.Type, imports map[string]string) (na
 	}
 	return names
 }
+
+func TestSupportedGoNamesExist(t *testing.T) {
+	t.Chdir(manualFolder)
+	_, section, _ := strings.Cut(read(t, "reference/api.md"), "### Supported names")
+	section, _, _ = strings.Cut(section, "\n#")
+	rows := allMatches("(?m)^\\| (`.*)", section)
+	if len(rows) == 0 {
+		t.Fatal("api.md has no table of supported names")
+	}
+	for _, row := range rows {
+		names := allMatches("`([^`]+)`", row)
+		pkg, _ := parsePackage(t, names[0])
+		exported := listExportedNames(pkg)
+		for _, name := range names[1:] {
+			if !slices.Contains(exported, name) {
+				t.Errorf("api.md lists %s.%s, which does not exist", names[0], name)
+			}
+		}
+	}
+}
+
+// listExportedNames returns the top-level names of a package, and its methods and fields as TYPE.NAME.
+func listExportedNames(pkg *doc.Package) (names []string) {
+	values, funcs := slices.Concat(pkg.Consts, pkg.Vars), pkg.Funcs
+	for _, declared := range pkg.Types {
+		names = append(names, declared.Name)
+		values = slices.Concat(values, declared.Consts, declared.Vars)
+		funcs = slices.Concat(funcs, declared.Funcs)
+		for _, method := range declared.Methods {
+			names = append(names, declared.Name+"."+method.Name)
+		}
+		if fields, ok := declared.Decl.Specs[0].(*ast.TypeSpec).Type.(*ast.StructType); ok {
+			for _, field := range fields.Fields.List {
+				for _, name := range field.Names {
+					names = append(names, declared.Name+"."+name.Name)
+				}
+			}
+		}
+	}
+	for _, value := range values {
+		names = append(names, value.Names...)
+	}
+	for _, function := range funcs {
+		names = append(names, function.Name)
+	}
+	return names
+}
