@@ -29,10 +29,10 @@ const (
 	eventReplaced  excuse = "order.md: A replaced event counts as `not run`."
 	originIsLost   excuse = "event.md: An agent may confirm an event and fail before any other host has it."
 	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"
-	runIsRepeated  excuse = "order.md: The agent retries a failed or interrupted run"
-	programChanged excuse = "order.md: A handler's changed program path or command line runs for the value again"
+	runIsRepeated  excuse = "set.md: The agent retries a failed or interrupted run"
+	programChanged excuse = "set.md: A handler's changed program path or command line runs for the value again"
 	numberIsLower  excuse = "identities.md: It prefers the highest number"
-	lamportIsAhead excuse = "order.md: an event through a host with a fast clock can win for up to 4 minutes."
+	lamportIsAhead excuse = "set.md: an event through a host with a fast clock can win for up to 4 minutes."
 	valueEnded     excuse = "threats.md: `evict` and `status` name the other values, which a client must set again."
 	stepHostIsLost excuse = "event.md: A rollout stops if the host of the current step is lost."
 )
