@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The other end may run an older version that sets no limit. The limit of one end must therefore apply to both
+// The other end may set no limit. The limit of one end must therefore apply to both
 // directions.
 func TestSegmentsFitIntoTunnels(t *testing.T) {
 	ours := func(at netip.AddrPort) (net.Listener, error) { return Listen(at) }

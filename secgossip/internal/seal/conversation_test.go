@@ -89,7 +89,7 @@ func (c *conversation) reference() reference {
 	return reference{c.sharedSecret, c.secret, c.cluster, c.epoch, c.alice, c.bob}
 }
 
-// skipNothing uses each counter, as older agents do.
+// skipNothing uses each counter.
 func skipNothing(counter uint64) uint64 { return counter }
 
 func (c *conversation) seal(payload string) []byte {

@@ -32,7 +32,7 @@ func TestLaptopShowsTheExpiryOfTheTokenInUse(t *testing.T) {
 	}
 	client := &secgossipv1.Enrollment{Client: true, Name: "ci", Certificate: termUntil(89 * day)}
 	if got := EnrolledView(client); !got.ExpiresAt.Equal(now.Add(89*day)) || got.EndsSoon {
-		t.Errorf("from an older keeper: got %+v, want the date of the latest renewal", got)
+		t.Errorf("without a token in use: got %+v, want the date of the latest renewal", got)
 	}
 	client.TokenInUse, client.EndsSoon = termUntil(4*day), true
 	if got := EnrolledView(client); !got.ExpiresAt.Equal(now.Add(4*day)) || !got.EndsSoon {
