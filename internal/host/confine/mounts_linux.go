@@ -73,17 +73,18 @@ func (t Tree) remountEach(flags uintptr) error {
 		return err
 	}
 	unescaper := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	optionsByPath := make(map[string]string) // if mounts are stacked, the last line describes the visible mount
 	for line := range strings.Lines(string(mounts)) {
-		fields := strings.Fields(line)
-		if len(fields) < 6 {
-			continue
+		if fields := strings.Fields(line); len(fields) >= 6 {
+			optionsByPath[unescaper.Replace(fields[4])] = fields[5]
 		}
-		path := unescaper.Replace(fields[4])
+	}
+	for path, options := range optionsByPath {
 		if !strings.HasPrefix(path+"/", root+"/") {
 			continue
 		}
 		flags := flags | unix.MS_REMOUNT | unix.MS_BIND
-		if slices.Contains(strings.Split(fields[5], ","), "noexec") {
+		if slices.Contains(strings.Split(options, ","), "noexec") {
 			flags |= unix.MS_NOEXEC // a user namespace cannot clear this flag
 		}
 		switch err := unix.Mount("", path, "", flags, ""); err {
