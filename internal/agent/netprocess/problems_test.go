@@ -91,3 +91,20 @@ func TestFullListOfFailuresMayBeIncomplete(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemsOmitTheCommandLine(t *testing.T) {
+	for spec, want := range map[string]string{
+		"user:deploy=TOKEN=hunter2 /srv/deploy": "handler user:deploy=... failed",
+		"user:deploy=TOKEN=hunter2;/srv/deploy": "handler user:deploy=... failed",
+		"user:deploy=/srv/deploy":               "handler user:deploy=/srv/deploy failed",
+	} {
+		h := link.Handler{
+			Record: &secgossipv1.Handler{Name: spec}, Spec: spec,
+			Failures: []link.Failure{{Event: "user:deploy", Reason: "exit code 1"}},
+		}
+		got := problemTexts(handlerProblems(h, nil, time.Now()))
+		if len(got) != 1 || !strings.HasPrefix(got[0], want) {
+			t.Errorf("%s: got %q, want %q", spec, got, want)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/question"
 )
@@ -21,7 +22,7 @@ func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) 
 }
 
 // AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns,
-// with shortened output.
+// with shortened output. It omits command lines, because the response passes through another host.
 func AnswerRunsQuery(runner Runner, payload []byte) ([]byte, error) {
 	req, err := question.ParseRuns(payload)
 	if err != nil {
@@ -32,6 +33,9 @@ func AnswerRunsQuery(runner Runner, payload []byte) ([]byte, error) {
 		return nil, err
 	}
 	shortenRuns(answer.GetRuns())
+	for _, run := range slices.Concat(answer.GetRuns(), answer.GetRunning()) {
+		run.Program = handler.HideCommandLine(run.GetProgram())
+	}
 	return proto.Marshal(answer)
 }
 

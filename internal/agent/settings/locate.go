@@ -72,14 +72,18 @@ func (s Settings) locationsByQuotedValue() map[string]location {
 		}
 	}
 	addItems(s.values, "handler-user", "handler-writable")
+	addHandler := func(spec handler.Spec, place location) {
+		spec.Program = handler.HideCommandLine(spec.Program) // as in the errors of package handler
+		add(spec.String(), place)
+	}
 	for _, item := range s.values.itemsOf("event-handler") {
 		if spec, err := handler.ParseSpec(item.text); err == nil {
-			add(spec.String(), item.place)
+			addHandler(spec, item.place)
 		}
 	}
 	for _, entry := range s.values.itemsOf("handlers") {
 		spec := s.parseHandler(entry.items, ignoreProblem) // Parse reports the problems
-		add(spec.String(), entry.items.locationOf("run"))
+		addHandler(spec, entry.items.locationOf("run"))
 		add(spec.Name, entry.items.locationOf("run"))
 		addItems(entry.items, "user", "client", "writable", "readable")
 	}
@@ -102,6 +106,11 @@ func (s Settings) FindFileOfError(err error) string {
 	for _, item := range slices.Concat(s.values.programItems(), s.values.itemsOf("handler-writable"), s.values.itemsOf("advertise")) {
 		if text := strings.TrimSpace(item.text); text != "" && strings.Contains(err.Error(), text) {
 			return item.place.file
+		}
+	}
+	for quoted, place := range s.locationsByQuotedValue() { // an error omits the command line of a handler
+		if strings.Contains(err.Error(), "handler "+quoted) {
+			return place.file
 		}
 	}
 	return ""
