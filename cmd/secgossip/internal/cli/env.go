@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,8 +42,8 @@ type Env struct {
 	isForCluster bool            // the command may use any agent of the client; see isClusterCommand
 	neededGrants []rpcauth.Grant // see listNeededGrants
 
-	change       string         // description of the change that the command has made; see RecordChange
-	interruption interruptError // zero unless a signal has ended the command
+	change      string        // description of the change that the command has made; see RecordChange
+	fatalSignal *atomic.Value // the syscall.Signal for EndIfInterrupted, if any; see NewContext
 
 	hasWarnedOfEnd bool  // see warnOfClientEnd
 	hasTriedSSHKey bool  // see Env.TrySSHKey

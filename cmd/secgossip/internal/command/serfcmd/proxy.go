@@ -1,6 +1,7 @@
 package serfcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -72,7 +73,8 @@ func NewSerfProxyCmd(e *cli.Env) *cobra.Command {
 			case err != nil:
 				return err
 			}
-			ctx, stop := e.UntilInterrupted(cmd.Context())
+			// As for the agent, a signal is the normal way to stop this service, so the exit code is 0.
+			ctx, stop := e.UntilInterrupted(context.Background())
 			defer stop()
 			view := proxyView{Listen: listener.Addr().String(), Agent: s.Addr, Allow: allow}
 			if err := e.PrintResult(view, func(w io.Writer) {
