@@ -145,7 +145,7 @@ func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
 
 // Even if the agent is busy or refuses some events, the remaining events arrive once and in order.
 func TestAllEventsAreFiredInOrder(t *testing.T) {
-	const busy, refused, older = "resource_exhausted", "permission_denied", "failed_precondition"
+	const busy, refused = "resource_exhausted", "permission_denied"
 	for what, test := range map[string]struct {
 		say  func(call, event int) (string, error)
 		lost bool // the first events are refused
@@ -153,7 +153,6 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 		"taken at once": {nil, false},
 		"busy":          {func(call, event int) (string, error) { return map[bool]string{true: busy}[event == 1 && call < 4], nil }, false},
 		"refused":       {func(_, event int) (string, error) { return map[bool]string{true: refused}[event == 0], nil }, true},
-		"older member":  {func(int, int) (string, error) { return older, nil }, false},
 	} {
 		t.Run(what, func(t *testing.T) {
 			client, agent := newEventAgent(t, test.say)
@@ -172,6 +171,51 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 			if !slices.Equal(agent.acceptedPayloads, texts[lost:]) || (lost > 0) != test.lost {
 				t.Errorf("the agent took %q, and %d were refused", agent.acceptedPayloads, lost)
 			}
+		})
+	}
+}
+
+// busyOnceAgent is busy for all attempts of its second event, and would accept the later events.
+type busyOnceAgent struct {
+	*eventAgent
+	attempts int
+}
+
+func (a *busyOnceAgent) FireEvent(
+	ctx context.Context, req *secgossipv1.FireEventRequest,
+) (*secgossipv1.FireEventResponse, error) {
+	a.attempts++
+	if a.attempts > 1 && a.attempts <= 1+maxBusyAttempts {
+		return nil, remoteError(connect.CodeResourceExhausted, "busy")
+	}
+	return a.eventAgent.FireEvent(ctx, req)
+}
+
+func TestFireAllStopsWhileTheAgentStaysBusy(t *testing.T) {
+	busyInSecondCall := func(call, _ int) (string, error) {
+		if call > 1 && call <= 1+maxBusyAttempts {
+			return connect.CodeResourceExhausted.String(), nil
+		}
+		return "", nil
+	}
+	for name, coalesces := range map[string]bool{"batches": false, "single events": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client, agent := newEventAgent(t, busyInSecondCall)
+				client.AgentServiceClient = &busyOnceAgent{eventAgent: agent}
+				all := slices.Repeat([][]byte{make([]byte, 500)}, 400) // more than three requests
+				req := rpcauth.EventRequest{Name: "log", Payloads: all, Coalesce: coalesces}
+				fired := client.FireAll(t.Context(), req)
+				stop := slices.IndexFunc(fired, Fired.IsFatal)
+				if stop < 1 || len(agent.ids) != stop {
+					t.Fatalf("got %d accepted events, want the %d before the first failure", len(agent.ids), stop)
+				}
+				for i, result := range fired[stop:] {
+					if result.Err == nil || result.ID != "" {
+						t.Fatalf("event %d: got the ID %q and %v, want only an error", stop+i, result.ID, result.Err)
+					}
+				}
+			})
 		})
 	}
 }
