@@ -23,15 +23,15 @@ func AskAboutName(
 		func(node string, answer *secgossipv1.ValueProgress) bool { return !take(node, answer) })
 }
 
-// outputTimeout is how long hosts have to send their output. A healthy host needs milliseconds.
-const outputTimeout = 2 * time.Second
+// OutputTimeout is how long hosts have to send their output. A healthy host needs milliseconds.
+const OutputTimeout = 2 * time.Second
 
 // AskForOutput returns the answers of hosts with their latest runs for a name. It omits the hosts that do not answer.
 func AskForOutput(
 	ctx context.Context, s *session.Session, name string, nodes ...string,
 ) map[string]*secgossipv1.ValueProgress {
 	asked, _ := question.Ask(ctx, s.SendQuestion,
-		question.Value{Name: name, Nodes: nodes, Detail: question.Output, Timeout: outputTimeout})
+		question.Value{Name: name, Nodes: nodes, Detail: question.Output, Timeout: OutputTimeout})
 	return asked.ByHost
 }
 
