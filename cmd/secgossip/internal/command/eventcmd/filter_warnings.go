@@ -45,13 +45,16 @@ func WarnOfUnmatched(e *cli.Env, members []*secgossipv1.Member, names []string, 
 }
 
 // warnOfNoTarget warns of the filters of an event or a query that match no member, if the client may list the members.
-func warnOfNoTarget(ctx context.Context, s *session.Session, e *cli.Env, nodes []string, tags []rpcauth.TagFilter) {
+// It reports whether all names in nodes are unknown, because the agent lists an unknown name like a host that is down.
+func warnOfNoTarget(
+	ctx context.Context, s *session.Session, e *cli.Env, nodes []string, tags []rpcauth.TagFilter,
+) (hasOnlyUnknownNames bool) {
 	if len(nodes)+len(tags) == 0 || !s.IsGranted(rpcauth.MembersRead) {
-		return
+		return false
 	}
 	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 	if err != nil {
-		return // the event or query was sent anyway
+		return false // the event or query was sent anyway
 	}
 	expressions := make(map[string]*regexp.Regexp)
 	for _, filter := range tags {
@@ -60,4 +63,6 @@ func warnOfNoTarget(ctx context.Context, s *session.Session, e *cli.Env, nodes [
 		}
 	}
 	WarnOfUnmatched(e, answer.GetMembers(), nodes, expressions)
+	isNamed := func(m *secgossipv1.Member) bool { return slices.Contains(nodes, m.GetName()) }
+	return len(nodes) > 0 && !slices.ContainsFunc(answer.GetMembers(), isNamed)
 }

@@ -44,7 +44,12 @@ func checkReachability(ctx context.Context, e *cli.Env, verbose bool) error {
 	view := reachabilityView{Acks: []string{}, MissingNodes: []string{}}
 	begin := time.Now()
 	last := begin
-	missing, err := eventcmd.AskWithWarnings(ctx, e,
+	s, err := e.Connect()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	missing, err := eventcmd.AskWithWarnings(ctx, e, s,
 		&rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
 			Began: func(_ string, prepared *secgossipv1.PrepareQueryResponse) {
 				view.Members, view.AliveCount = prepared.GetMembers(), prepared.GetAlive()
