@@ -29,16 +29,16 @@ type result struct {
 
 // These patterns select lines of the standard error. The other lines are progress and hints.
 var (
-	handlerLinePattern = regexp.MustCompile(`(?m)^\S+ \| .*`)
+	handlerLinePattern = regexp.MustCompile(`(?m)^\S+ \| [^\r\n]*`)
 	errorLinePattern   = regexp.MustCompile(`(?m)^secgossip: error: .*`)
 )
 
-// handlerLines returns the output of handlers, as lines of the form "HOST | TEXT".
-func (r result) handlerLines() []string { return handlerLinePattern.FindAllString(r.stderr, -1) }
+// handlerLines returns the output that --output prints, as lines of the form "HOST | TEXT".
+func (r result) handlerLines() []string { return handlerLinePattern.FindAllString(r.stdout, -1) }
 
 // visibleLines returns the lines that the demo shows, in the order in which the program prints them.
 func (r result) visibleLines() []string {
-	lines := r.handlerLines()
+	lines := handlerLinePattern.FindAllString(r.stderr, -1) // without --output, a failed run prints there
 	for line := range strings.Lines(r.stdout) {
 		lines = append(lines, strings.TrimRight(line, " \r\n"))
 	}

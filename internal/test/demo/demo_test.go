@@ -101,15 +101,15 @@ func TestAccessOfAHandlerIsDetected(t *testing.T) {
 		writeError = "web-1 | tee: " + ownedFile + ": Permission denied\n"
 	)
 	c := newIdleCluster(t)
-	for _, test := range []struct{ stderr, content, want string }{
+	for _, test := range []struct{ stdout, content, want string }{
 		{writeError, "", "expected an error for " + keyFile},
 		{readError, "", "expected an error for " + ownedFile},
 		{readError + writeError, "changed", "the handler wrote"},
 	} {
 		must(t, os.WriteFile(c.PathOf(ownedFile), []byte(test.content), 0o600))
-		err := c.checkAccessDenied(result{stderr: test.stderr})
+		err := c.checkAccessDenied(result{stdout: test.stdout})
 		if err == nil || !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%q: got %v, want %q", test.stderr, err, test.want)
+			t.Errorf("%q: got %v, want %q", test.stdout, err, test.want)
 		}
 	}
 }
