@@ -130,6 +130,36 @@ func TestFloodOfAliveRequestsLeavesRoomForOtherMembers(t *testing.T) {
 	})
 }
 
+// countRequests sends offers of a message that h withholds, and returns the number of requests for that message.
+func (h *host) countRequests(to, subject *host, offers int) int64 {
+	var requests atomic.Int64
+	h.awaitIdleTransport().HandlePackets(func(*guard.Peer, wire.PacketType, []byte) error {
+		requests.Add(1)
+		return nil
+	}, wire.PacketAliveRequest)
+	for range offers {
+		h.send(to, wire.PacketAliveOffer, h.referenceTo(subject, 9).Append(nil))
+		time.Sleep(time.Millisecond)
+	}
+	time.Sleep(5 * time.Second)
+	return requests.Load()
+}
+
+// Threat C08: each repeated request needs a goroutine.
+func TestUnansweredAliveRequestsAreRepeatedWithinALimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		all := c.startHosts(4)
+		a, honest, subject, liar := all[0], all[1], all[2], all[3]
+		time.Sleep(10 * time.Second) // gossip about the joins finishes
+		if got := honest.countRequests(a, subject, 1); got != 4 {
+			t.Errorf("one offer caused %d requests, expected 4", got)
+		}
+		if got := liar.countRequests(a, subject, 50); got != 62 {
+			t.Errorf("50 offers caused %d requests, expected 62, because only 4 offers have repetitions", got)
+		}
+	})
+}
+
 // During a mass start, a member offers true and invented messages, and withholds all of them.
 func TestFalseOffersDelayNoMassStart(t *testing.T) {
 	skipIfShort(t)

@@ -21,6 +21,21 @@ func (s *step) changeTagsOfFleet() {
 	time.Sleep(detectionTime)
 }
 
+// stopDuringOutage stops a few hosts in order, just after most hosts have lost power.
+//
+// Past fault: A leave travelled only by gossip, whose copies all went to dead hosts. The remaining hosts reported the
+// stop as a failure.
+func (s *step) stopDuringOutage() {
+	t := plainTraits(fleetSize, 1)
+	t.profile = "lan"
+	s.foundCluster(t)
+	time.Sleep(s.healingTime())
+	const remaining, stopping = 2, 4
+	s.actAtOnce(s.members[remaining+stopping:], jointSpread, (*host).cutPower)
+	s.actAtOnce(s.members[remaining:remaining+stopping], jointSpread, (*host).stopOrderly)
+	time.Sleep(2 * detectionTime)
+}
+
 // actAfterRebootOfAll runs commands at the keeper after a reboot of all hosts. The keeper has stopped last. It starts
 // alone or with one other host, and the remaining hosts follow during the command.
 //
