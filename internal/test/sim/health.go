@@ -87,6 +87,15 @@ func (h *host) excuseKeepers(since time.Time) excuse {
 	return noLiveKeeper.onlyIf(!slices.ContainsFunc(h.world.keepers(), isHealthy))
 }
 
+// excuseComparison returns the reason why the agent of a host need not have compared its values with a keeper.
+func (h *host) excuseComparison(since time.Time) excuse {
+	if !h.isKeeper {
+		return h.excuseKeepers(since)
+	}
+	isReached := func(other *host) bool { return other != h && h.excusePath(other, since) == "" }
+	return notHealedYet.onlyIf(len(h.world.members) > 1 && !slices.ContainsFunc(h.world.members, isReached))
+}
+
 // excuseRefusal returns the reason why an agent may have refused a client. An agent refuses a token until a member has
 // sent it the certificate of the token's issuer. The issuer changes while weeks pass.
 func (h *host) excuseRefusal(c *client, since time.Time) excuse {
@@ -118,7 +127,9 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 			e = cmp.Or(e, certExpired)
 		}
 		switch name {
-		case "members", "status", "get", "handlers outcome":
+		case "members", "status", "handlers outcome":
+		case "get":
+			e = cmp.Or(e, h.excuseComparison(since).onlyIf(strings.Contains(r.stderr, "may be outdated")))
 		case "reload": // reads the certificate, whose renewal may not be stored yet
 			e = cmp.Or(e, h.excuseDisk(since).onlyIf(h.mayBeExpired))
 		case "set", "unset":
