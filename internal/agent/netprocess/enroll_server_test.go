@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// An enrolling client receives the RPC address only if that address is reachable from other hosts.
-func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
+// An enrolling client receives the RPC address unless that address is the default.
+func TestInvitedClientReceivesRPCAddress(t *testing.T) {
 	for _, test := range []struct {
 		rpc, came string
 		want      []string
@@ -26,6 +26,8 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 		{"0.0.0.0:7000", "10.0.0.7:7946", []string{"10.0.0.7:7000"}},
 		{"[::]:7373", "[::ffff:10.0.0.7]:7946", []string{"10.0.0.7:7373"}},
 		{"0.0.0.0:7373", "127.0.0.1:7946", nil},
+		{"0.0.0.0:7000", "127.0.0.1:7946", []string{"127.0.0.1:7000"}},
+		{"127.0.0.1:7000", "203.0.113.7:7946", []string{"127.0.0.1:7000"}},
 	} {
 		a := &process{settings: settings.Settings{RPC: netip.MustParseAddrPort(test.rpc)}}
 		if got := a.rpcAddressesFor(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.came))); !slices.Equal(got, test.want) {
