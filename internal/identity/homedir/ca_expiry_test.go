@@ -89,7 +89,7 @@ func endingNames(t *testing.T, keeper Home, trust *pki.Trust, now time.Time) (na
 	return names
 }
 
-func TestKeeperAndClientWarnThirtyDaysBeforeTheEnd(t *testing.T) {
+func TestKeeperAndClientWarnBeforeTheExpiry(t *testing.T) {
 	start := time.Now()
 	keeper, clients := newKeeperWithClients(t, start,
 		ClientOrder{Name: "brief", Life: 8 * time.Hour, IsFinal: true},
@@ -97,7 +97,9 @@ func TestKeeperAndClientWarnThirtyDaysBeforeTheEnd(t *testing.T) {
 		ClientOrder{Name: "ci", Life: 50 * oneDay, IsFinal: true},
 		ClientOrder{Name: "unused"},
 	)
-	wants := map[time.Duration][]string{0: {"guest"}, 19: nil, 21: {"ci!"}, 59: nil, 61: {"unused"}, 84: {"unused!"}}
+	wants := map[time.Duration][]string{
+		0: nil, 3: nil, 4: {"guest"}, 24: nil, 26: {"ci!"}, 59: nil, 61: {"unused"}, 84: {"unused!"},
+	}
 	for days, want := range wants {
 		now := start.Add(days * oneDay)
 		if got := endingNames(t, keeper, clients[0].Trust, now); !slices.Equal(got, want) {
@@ -122,7 +124,7 @@ func TestReplacedOrEvictedClientNeedsNoWarning(t *testing.T) {
 	)
 	trust := clients[0].Trust
 	trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "evicted" })
-	if got, want := endingNames(t, keeper, trust, now), []string{"ci"}; !slices.Equal(got, want) {
+	if got, want := endingNames(t, keeper, trust, now.Add(4*oneDay)), []string{"ci"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
