@@ -68,8 +68,9 @@ func (r *Runner) updateFolder(l *link.Link) error {
 	if slices.Equal(files, r.folder.files) {
 		return nil
 	}
-	if isFirst { // the handlers already match these files, so events need not wait
-		return r.applyFolderHandlers(l, files)
+	if isFirst && r.hasFolderHandlers(files) { // an update would cancel the pause after a release that crashed the host
+		r.adoptFolder(files)
+		return nil
 	}
 	r.folder.updateMu.Lock()
 	defer r.folder.updateMu.Unlock()
@@ -89,16 +90,29 @@ func (r *Runner) updateFolder(l *link.Link) error {
 	return nil
 }
 
-// applyFolderHandlers replaces the handlers of the folder with the programs in files.
-func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) (err error) {
+// hasFolderHandlers reports whether the start or the latest reload has found the same programs as files.
+func (r *Runner) hasFolderHandlers(files []settings.FolderEntry) bool {
+	current := r.currentSettings.Load()
+	chosen, _ := current.WithFolderHandlers(files)
+	return slices.EqualFunc(current.Handlers, chosen.Handlers, func(a, b handler.Spec) bool { return a.Name == b.Name })
+}
+
+// adoptFolder stores the content of the folder, logs the files that do not run, and returns the resulting settings.
+func (r *Runner) adoptFolder(files []settings.FolderEntry) settings.Settings {
 	r.folder.files = files
-	defer func() { r.folder.failure.Store(&err) }()
 	chosen, skipped := r.currentSettings.Load().WithFolderHandlers(files)
 	for _, file := range skipped {
 		if !file.MayBeIntended {
 			r.logger.Warn("ignoring a file in the handlers folder", "reason", file.String())
 		}
 	}
+	return chosen
+}
+
+// applyFolderHandlers replaces the handlers of the folder with the programs in files.
+func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) (err error) {
+	defer func() { r.folder.failure.Store(&err) }()
+	chosen := r.adoptFolder(files)
 	// A new program waits for a reload if the files already have its entry, which may name signers.
 	isConfigured, running := r.inspectSettings().Settings.FindConfiguredHandlers(), r.handlers.Stats()
 	chosen.Handlers = slices.DeleteFunc(chosen.Handlers, func(spec handler.Spec) bool {
