@@ -35,8 +35,12 @@ func SplitPaths(text string) (paths []string) {
 // NearestWord returns the known word that is closest to a misspelled word, or "" if no word is close enough.
 func NearestWord(word string, known []string) (nearest string) {
 	least := min((len(word)+2)/3, len(word)-1)
+	word = NormalizeName(word)
 	for _, candidate := range known {
-		if d := editDistance(NormalizeName(word), candidate); d <= least && (nearest == "" || d < least) {
+		if len(word)-len(candidate) > least {
+			continue // the distance is at least this difference, and is expensive for a long word
+		}
+		if d := editDistance(word, candidate); d <= least && (nearest == "" || d < least) {
 			nearest, least = candidate, d
 		}
 	}
