@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -62,5 +63,41 @@ func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
 	later, _ := h.Subscribe(nil, true)
 	if got, want := []int{len(plain.pendingRecords), len(page.pendingRecords), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("a plain stream, an open page and a later page have %v records, want %v", got, want)
+	}
+}
+
+func TestHistoryKeepsKeysTargetsAndReceiptsAcrossARestart(t *testing.T) {
+	now, h := time.Now(), NewHub()
+	plain, _ := h.Subscribe(nil, false)
+	many := slices.Repeat([]string{"a-long-name"}, 1000)
+	h.PublishEpochEvent(now, secgossip.EpochEvent{Number: 2, Action: secgossip.EpochInstall})
+	h.PublishEpochEvent(now, secgossip.EpochEvent{Number: 2, Action: secgossip.EpochUse})
+	h.PublishMemberEvent(now, "member-join", []secgossip.Member{{Name: "web-1"}})
+	h.PublishUserEvent(now, secgossip.Event{Name: "all"})
+	h.PublishUserEvent(now, secgossip.Event{Name: "one", Nodes: many[:1]})
+	h.PublishUserEvent(now, secgossip.Event{Name: "many", Nodes: many})
+	published := len(plain.pendingRecords)
+	h.recordMissingReceipts(now, "id", many)
+	if got := len(plain.pendingRecords); got != published {
+		t.Errorf("a plain stream has %d records after the receipts, want %d", got, published)
+	}
+	encoded, err := h.EncodeHistory(now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarted := NewHub()
+	if err := restarted.RestoreHistory(encoded); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := restarted.Subscribe(nil, true)
+	var got []string
+	for _, r := range s.history {
+		targets := r.GetUser().GetTargets()
+		got = append(got, fmt.Sprint(r.GetEpoch().GetAction(), r.GetUser().GetName(), " ", targets != nil, " ",
+			len(targets.GetNodes()), len(r.GetMissingReceipts().GetNodes())))
+	}
+	want := []string{"use false 0 0", "all true 0 0", "one true 1 0", "many false 0 0", " false 0 46"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -61,6 +61,10 @@ func (h *Hub) PublishUserEvent(seen time.Time, e secgossip.Event) {
 }
 
 func userRecord(seen time.Time, e secgossip.Event) *secgossipv1.EventRecord {
+	targets := &secgossipv1.EventTargets{Nodes: e.Nodes}
+	for _, filter := range e.TagFilters {
+		targets.Tags = append(targets.Tags, &secgossipv1.EventTagFilter{Tag: filter.Tag, Expression: filter.Expr})
+	}
 	return &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
 		Kind: &secgossipv1.EventRecord_User{User: &secgossipv1.UserEvent{
@@ -75,6 +79,7 @@ func userRecord(seen time.Time, e secgossip.Event) *secgossipv1.EventRecord {
 			Issued:       timestamppb.New(e.Issued),
 			Expires:      timestamppb.New(e.Expires),
 			Origin:       e.Origin,
+			Targets:      targets,
 		}},
 	}
 }
