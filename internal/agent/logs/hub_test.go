@@ -72,3 +72,16 @@ func TestMonitorIsBounded(t *testing.T) {
 		t.Errorf("more than %d streams", maxReaders)
 	}
 }
+
+func TestOtherLinesDisplaceNoWarning(t *testing.T) {
+	hub := NewHub()
+	logger := slog.New(hub.Handler())
+	logger.Warn("early")
+	for range maxHistoryLines {
+		logger.Info("event")
+	}
+	r, _ := hub.OpenReader(slog.LevelWarn)
+	if lines, _ := r.Take(); len(lines) != 1 || !strings.Contains(lines[0], "msg=early") {
+		t.Errorf("got %q, want the early warning", lines)
+	}
+}
