@@ -79,6 +79,9 @@ func (b *Browser) Close() error {
 	return errors.Join(first, b.commands.Close(), b.answers.Close())
 }
 
+// Err returns the first error of all methods so far.
+func (b *Browser) Err() error { return b.err }
+
 // call sends a command, and decodes its result into result unless that is nil.
 func (b *Browser) call(method string, with params, result any) {
 	if b.err == nil {

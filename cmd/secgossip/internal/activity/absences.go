@@ -11,6 +11,9 @@ type Presence struct {
 	Node  string
 	State State // Done if the host is live; otherwise Failed, Stopped, Evicted or Gone
 	Time  time.Time
+
+	IsKnown    bool // the host was a member before, so its join is only a return
+	IsReplaced bool // the name of an evicted host now belongs to another key
 }
 
 // ListAbsences returns one change for each absence of a host, and for each new host. past holds the recorded
@@ -18,6 +21,10 @@ type Presence struct {
 // when the agent was down. An eviction replaces the absence of its host.
 func ListAbsences(past, present []Presence) (changes []Change) {
 	open := make(map[string]int) // for each absent host, the index of its absence in changes
+	isReplaced := make(map[string]bool)
+	for _, p := range past {
+		isReplaced[p.Node] = isReplaced[p.Node] || p.IsReplaced
+	}
 	add := func(p Presence) {
 		i, isAbsent := open[p.Node]
 		c := Change{ID: fmt.Sprint(p.Node, "-", p.Time.UnixMilli()), Kind: KindHost, Name: p.Node, Time: p.Time}
@@ -25,9 +32,11 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 		case p.State == Done && isAbsent:
 			delete(open, p.Node)
 			changes[i].End = laterOf(p.Time, changes[i].Time)
+			changes[i].Ending = describeReturn(changes[i].State, isReplaced[p.Node])
 			if changes[i].State == Failed {
 				changes[i].State = Repaired
 			}
+		case p.State == Done && p.IsKnown:
 		case p.State == Done:
 			c.Text = "joined"
 			changes = append(changes, c)
@@ -66,7 +75,20 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 			changes[i].Text = "left the cluster"
 		case Evicted:
 			changes[i].Text = "was evicted"
+		case Failed:
+			changes[i].Result = "Still down."
 		}
 	}
 	return changes
+}
+
+// describeReturn returns the Ending of an absence in a state.
+func describeReturn(absence State, isReplaced bool) string {
+	switch {
+	case absence != Evicted:
+		return "back"
+	case isReplaced:
+		return "replaced by a new host"
+	}
+	return "name in use again" // after `unban`, or if the client may not read the keys of the hosts
 }

@@ -103,14 +103,23 @@ func TestReportsBecomeOneChangeForEachRollout(t *testing.T) {
 	}
 }
 
+func presence(node string, state State, since time.Time) Presence {
+	return Presence{Node: node, State: state, Time: since}
+}
+
 func TestAbsencesEndWhenTheHostReturns(t *testing.T) {
 	past := []Presence{
-		{"back", Failed, at(1)}, {"back", Done, at(5)}, {"down", Failed, at(6)}, {"new", Done, at(7)},
-		{"returned-unseen", Stopped, at(8)}, {"vanished", Failed, at(9)}, {"forgotten", Failed, at(10)},
+		presence("back", Failed, at(1)), presence("back", Done, at(5)),
+		presence("down", Failed, at(6)), presence("new", Done, at(7)),
+		presence("returned-unseen", Stopped, at(8)), presence("vanished", Failed, at(9)),
+		presence("forgotten", Failed, at(10)),
 	}
 	present := []Presence{
-		{"back", Done, at(5)}, {"down", Failed, at(6)}, {"new", Done, at(7)}, {"returned-unseen", Done, at(20)},
-		{"vanished", Gone, at(19)}, {"down-unseen", Failed, at(21)}, {"steady", Done, at(0)},
+		presence("back", Done, at(5)),
+		presence("down", Failed, at(6)), presence("new", Done, at(7)),
+		presence("returned-unseen", Done, at(20)),
+		presence("vanished", Gone, at(19)),
+		presence("down-unseen", Failed, at(21)), presence("steady", Done, at(0)),
 	}
 	want := []string{
 		"back stopped answering: repaired at 5", "down stopped answering: failed", "new joined: ",

@@ -23,14 +23,26 @@ const (
 	KindOther Kind = "other" // a query, a new gossip key or the eviction of a client
 )
 
-// State is the state of a Run, a Change or a HostValue. It is the label of a verdict, or follows from several verdicts.
+// State is the state of a Run, a Change or a HostValue. It is the word of a verdict, or follows from several verdicts.
 type State string
 
-// The states of a Run and a Change. A Change without runs has no state.
+// The states of a Run and a Change that commands print too.
 const (
-	Done     State = verdict.WordDone
-	Running  State = verdict.WordRunning
-	Failed   State = verdict.WordFailed
+	Done        State = verdict.WordDone
+	Running     State = verdict.WordRunning
+	Failed      State = verdict.WordFailed
+	NoHandler   State = verdict.WordNoHandler
+	NotRun      State = verdict.WordNotRun
+	NotReceived State = verdict.WordNotReceived
+	Restarted   State = verdict.WordRestarted
+	Waiting     State = verdict.WordWaiting
+	Off         State = verdict.WordOff
+	NoAnswer    State = verdict.WordNoAnswer
+	Unknown     State = verdict.WordUnknown
+)
+
+// The states that follow from later changes.
+const (
 	Repaired State = "repaired" // failed, and a later run for the value has succeeded or the host has returned
 	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
 	Stopped  State = "stopped"  // the agent was stopped on purpose
@@ -47,8 +59,8 @@ type Run struct {
 	Begin  time.Time `json:"begin"`
 	End    time.Time `json:"end,omitzero"` // zero if the run is active, or its end is not known
 
-	// IsDropped reports whether the host has refused or dropped the event. See Change.LabelDroppedRuns.
-	IsDropped bool `json:"-"`
+	// HasNoJob reports whether the host is not known to have started a job. Begin is then the time of the change.
+	HasNoJob bool `json:"no_job,omitempty"`
 
 	IsLatest   bool      `json:"latest,omitempty"` // the host has no later run for this name
 	RepairedAt time.Time `json:"repaired_at,omitzero"`
@@ -66,6 +78,10 @@ type Change struct {
 	State  State     `json:"state,omitempty"`
 	Runs   []Run     `json:"runs,omitempty"` // oldest first
 
+	// Result describes Runs in sentences. Without runs, Note has the reason why no result is known.
+	Result string `json:"result,omitempty"`
+	Note   string `json:"note,omitempty"`
+
 	// IsPartial reports whether Runs may lack some hosts that have run the change.
 	IsPartial bool `json:"partial,omitempty"`
 
@@ -74,6 +90,9 @@ type Change struct {
 
 	// End is the time at which an absent host returned, or at which the last failure was repaired.
 	End time.Time `json:"end,omitzero"`
+
+	// Ending describes the event at End, as in "back" or "repaired".
+	Ending string `json:"ending,omitempty"`
 }
 
 // Title returns the name with the text, as in "deploy v1.2.3" or "web-2 joined".
@@ -82,17 +101,6 @@ func (c Change) Title() string {
 		return c.Name
 	}
 	return c.Name + " " + c.Text
-}
-
-// Nodes returns the sorted names of the hosts that have a run in a state.
-func (c Change) Nodes(state State) (nodes []string) {
-	for _, run := range c.Runs {
-		if run.State == state {
-			nodes = append(nodes, run.Node)
-		}
-	}
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
 }
 
 // maxStepPause is the longest pause between two steps of one rollout.
@@ -105,7 +113,7 @@ func Merge(reports []Change, isMember func(node string) bool) []Change {
 	changes := Join(reports)
 	markRepairs(changes, isMember)
 	for i := range changes {
-		changes[i].summarize()
+		changes[i].Summarize()
 	}
 	slices.Reverse(changes)
 	return changes
@@ -164,24 +172,41 @@ func joinSteps(steps []Change) (changes []Change) {
 		r, isNextStep := cmp.Or(latest[key{step.Name, step.LTime}], latest[key{name: step.Name}]), false
 		if r != nil {
 			first := changes[r.index]
-			hasOnlyNewHosts := !slices.ContainsFunc(step.Runs, func(run Run) bool { return r.nodes[run.Node] })
+			hasOnlyNewHosts := !slices.ContainsFunc(step.Runs, func(run Run) bool {
+				return r.nodes[run.Node] && !run.HasNoJob
+			})
 			isSoon := step.Time.Sub(r.activeAt) < maxStepPause
 			hasTimes := step.LTime != 0 && first.LTime != 0
 			isNextStep = step.Text == first.Text && step.Client == first.Client && hasOnlyNewHosts &&
 				(hasTimes && step.LTime == first.LTime || !hasTimes && step.Kind == KindValue && isSoon)
 		}
 		if isNextStep {
-			changes[r.index].Runs = append(changes[r.index].Runs, step.Runs...)
+			changes[r.index].Runs = appendStep(changes[r.index].Runs, step.Runs)
 		} else {
 			r = &rollout{index: len(changes), nodes: make(map[string]bool), activeAt: step.Time}
 			changes = append(changes, step)
 		}
 		latest[key{step.Name, step.LTime}], latest[key{name: step.Name}] = r, r
 		for _, run := range step.Runs {
-			r.nodes[run.Node], r.activeAt = true, laterOf(r.activeAt, laterOf(run.Begin, run.End))
+			r.nodes[run.Node] = r.nodes[run.Node] || !run.HasNoJob
+			r.activeAt = laterOf(r.activeAt, laterOf(run.Begin, run.End))
 		}
 	}
 	return changes
+}
+
+// appendStep appends the runs of a rollout's next step. A run without a job counts only if its host has no other run.
+func appendStep(runs, step []Run) []Run {
+	for _, run := range step {
+		i := slices.IndexFunc(runs, func(earlier Run) bool { return earlier.Node == run.Node })
+		switch {
+		case i >= 0 && runs[i].HasNoJob:
+			runs[i] = run
+		case i < 0 || !run.HasNoJob:
+			runs = append(runs, run)
+		}
+	}
+	return runs
 }
 
 func laterOf(a, b time.Time) time.Time {
@@ -213,7 +238,7 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 	for k, history := range histories {
 		slices.SortStableFunc(history, func(a, b entry) int { return a.Begin.Compare(b.Begin) })
 		for _, e := range slices.Backward(history) {
-			if !e.IsDropped {
+			if !e.HasNoJob {
 				e.IsLatest = true
 				break
 			}
@@ -225,35 +250,9 @@ func markRepairs(changes []Change, isMember func(node string) bool) {
 				success = e
 			case e.State == Failed && e.kind == KindValue && success.Run != nil:
 				e.State, e.RepairedAt, e.RepairedBy = Repaired, laterOf(success.Begin, success.End), success.text
-			case !isMember(k.node):
+			case !isMember(k.node) && e.State != NoHandler && e.State != NotReceived:
 				e.State = Gone
 			}
-		}
-	}
-}
-
-// LabelDroppedRuns gives refused and dropped events the state NotRun. Otherwise they count as failures, as in the
-// released output of `top`.
-func (c *Change) LabelDroppedRuns() {
-	for i, run := range c.Runs {
-		if run.IsDropped && run.State != Gone {
-			c.Runs[i] = Run{Node: run.Node, ID: run.ID, State: NotRun, Reason: run.Reason, Begin: run.Begin}
-		}
-	}
-	c.summarize()
-}
-
-// summarize sets the state of a change to the most urgent state of its runs.
-func (c *Change) summarize() {
-	for _, state := range []State{Failed, NotRun, Running, Repaired, Done, Gone} {
-		if slices.ContainsFunc(c.Runs, func(run Run) bool { return run.State == state }) {
-			c.State = state
-			break
-		}
-	}
-	if c.State == Repaired {
-		for _, run := range c.Runs {
-			c.End = laterOf(c.End, run.RepairedAt)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"slices"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -22,6 +21,9 @@ type Event struct {
 	Action    string    `json:"action,omitempty"` // install, use or remove
 	Reason    string    `json:"reason,omitempty"`
 	Keeper    string    `json:"keeper,omitempty"`
+
+	targets *eventTargets   // only in a Snapshot; nil if the agent has not recorded them
+	isKnown map[string]bool // only in a Snapshot; the Members that the watcher had listed before this event
 }
 
 // EventOf converts an event record of the API.
@@ -45,17 +47,4 @@ func EventOf(record *secgossipv1.EventRecord) Event {
 		view.Members = MembersOf(m.GetMembers())
 	}
 	return view
-}
-
-// addEvents prepends records, which are oldest first, to events, which are newest first. The result has at
-// most maxWatchedEvents entries.
-func addEvents(events []Event, records []*secgossipv1.EventRecord) []Event {
-	all := make([]Event, 0, min(len(events)+len(records), maxWatchedEvents))
-	for _, record := range slices.Backward(records) {
-		if len(all) == maxWatchedEvents {
-			return all
-		}
-		all = append(all, EventOf(record))
-	}
-	return append(all, events[:min(len(events), maxWatchedEvents-len(all))]...)
 }

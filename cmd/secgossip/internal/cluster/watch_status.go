@@ -23,6 +23,9 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.updateView(func(view *Snapshot) {
+		if err != nil || (view.Health.Node != "" && view.Health.Node != health.Node) {
+			w.closeStreams()
+		}
 		view.Problem = ""
 		if err != nil {
 			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
@@ -31,15 +34,15 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		view.SeenAt, view.Health, view.Members = time.Now(), health,
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
-		if w.session.IsGranted(rpcauth.Monitor) && !w.session.IsGranted(rpcauth.FireEvent, rpcauth.AskQuery) {
-			view.ResultsNote = "to see full results, use a client with an event:NAME grant"
+		if w.session.IsGranted(rpcauth.Monitor) && !canAskOutcomes(w.session) {
+			view.ResultsNote = "to see the results of events, use a client with an event:NAME grant"
 		}
 	})
 	return err
 }
 
 // readGrantedHealth returns the parts of the health that the client may read. It always makes a call, so that a lost
-// agent causes an error. A client that may read nothing gets the agent's refusal.
+// agent causes an error.
 func readGrantedHealth(
 	ctx context.Context, s *session.Session, canReadMembers, canReadKeys bool,
 ) (Health, *secgossipv1.ListMembersResponse, error) {
@@ -47,11 +50,16 @@ func readGrantedHealth(
 	case !canReadMembers && canReadKeys:
 		keys, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListKeys, new(secgossipv1.ListKeysRequest))
 		return Health{Node: keys.GetNode(), Keys: KeysStatusOf(keys, time.Now())}, nil, err
-	case !canReadMembers && s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor):
-		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
+	case !canReadMembers:
+		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.FetchTrust, new(secgossipv1.FetchTrustRequest)) // needs no grant
 		return Health{}, nil, err
 	}
 	return readHealth(ctx, s, canReadKeys)
+}
+
+// canAskOutcomes reports whether the client may ask the hosts for the results of events.
+func canAskOutcomes(s *session.Session) bool {
+	return s.IsGranted(rpcauth.FireEvent) || s.IsAllowed(rpcauth.QueryGrant(rpcauth.OutcomeQuery))
 }
 
 // findMissingGrant returns a note that names the first verb, or "" if any verb or the host socket allows the call.

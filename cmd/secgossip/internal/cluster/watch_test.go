@@ -2,10 +2,18 @@ package cluster
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 )
 
 // After its keeper is revoked, a client is refused until another keeper renews it.
@@ -27,4 +35,40 @@ func TestWatcherReopensAStreamUnlessAGrantIsMissing(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWatcherReopensAStalledStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w := NewWatcher(nil)
+		var opened atomic.Int32
+		go w.keepStreaming(ctx, func(ctx context.Context) error {
+			opened.Add(1)
+			<-ctx.Done()
+			return ctx.Err()
+		}, func(view *Snapshot, problem string) { view.MissingEventsReason = problem })
+		synctest.Wait()
+		w.updateView(func(*Snapshot) { w.closeStreams() })
+		time.Sleep(2 * statusPollInterval)
+		if got, reason := opened.Load(), w.Snapshot().MissingEventsReason; got != 2 || reason == "" {
+			t.Errorf("got %d streams and the note %q, want 2 streams and a note", got, reason)
+		}
+	})
+}
+
+func TestRestartOfTheAgentKeepsEventsAndAddsNoJoins(t *testing.T) {
+	user := func(id string) *secgossipv1.EventRecord {
+		event := &secgossipv1.UserEvent{EventId: id, Name: id}
+		return &secgossipv1.EventRecord{Seen: timestamppb.Now(), Kind: &secgossipv1.EventRecord_User{User: event}}
+	}
+	join := &secgossipv1.MemberEvent{Type: "member-join", Members: []*secgossipv1.Member{{Name: "old"}, {Name: "new"}}}
+	s := Snapshot{Members: buildWatchedMembers([]*secgossipv1.Member{{Name: "old", Status: "alive"}}, "")}
+	s.addRecords([]*secgossipv1.EventRecord{user("stored"), user("lost")}, false)
+	s.addRecords([]*secgossipv1.EventRecord{user("stored")}, true)
+	s.addRecords([]*secgossipv1.EventRecord{{Kind: &secgossipv1.EventRecord_Member{Member: join}}}, false)
+	got := slices.Sorted(slices.Values(lists.Convert(s.ListChanges(), activity.Change.Title)))
+	if want := []string{"lost", "new joined", "stored"}; !slices.Equal(got, want) || len(s.Events) != 3 {
+		t.Errorf("got %q from %d events, want %q from 3", got, len(s.Events), want)
+	}
 }

@@ -93,14 +93,14 @@ func (p TopPage) headLines() []string {
 		title = "HEALTH: " + p.View.MembersNote
 	}
 	lines := []string{title}
-	if p.View.Problem != "" {
+	if failure := p.View.DescribeFailure(p.Now); failure != "" {
 		return append(lines,
-			fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.Now.Sub(p.View.SeenAt)), term.SafeText(p.View.Problem)))
+			fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.Now.Sub(p.View.SeenAt)), term.SafeText(failure)))
 	}
 	if calm := h.SummaryText(); calm != "" && p.View.MembersNote == "" {
 		lines = append(lines, calm)
 	}
-	word, problems := "WARNING: ", h.Warnings
+	word, problems := "WARNING: ", p.View.ListWarnings()
 	if len(problems) == 0 {
 		word, problems = "TO DO: ", h.Advice
 	}

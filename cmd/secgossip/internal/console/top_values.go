@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +25,9 @@ const (
 // valueLines returns a table of the values with their progress, after an empty line. Unfinished values come first.
 func (p TopPage) valueLines() []string {
 	values := p.View.ListReleases()
+	if note := p.View.ValuesNote; len(values) == 0 && note != "" && !p.View.HasValues {
+		return []string{"", "VALUES: " + term.SafeText(note)}
+	}
 	if len(values) == 0 {
 		return nil
 	}
@@ -46,7 +48,7 @@ func (p TopPage) valueLines() []string {
 		lines = append(lines[:1+maxValueLines], fmt.Sprintf("... %d more: secgossip get", more))
 	}
 	if p.View.ValuesNote != "" {
-		lines = append(lines, "Note: "+p.View.ValuesNote)
+		lines = append(lines, "Note: "+term.SafeText(p.View.ValuesNote))
 	}
 	return append([]string{""}, lines...)
 }
@@ -81,7 +83,7 @@ func valueCell(v activity.Value, node string) string {
 // changeLines returns a heading and the latest changes, at most limit lines.
 func (p TopPage) changeLines(limit int) []string {
 	lines := []string{"EVENTS (times in UTC)"}
-	if note := cmp.Or(p.View.MissingEventsReason, p.View.ResultsNote); note != "" && p.View.Problem == "" {
+	if note := p.View.DescribeMissingChanges(); note != "" && p.View.Problem == "" {
 		lines[0] += ": " + term.SafeText(note)
 	}
 	// Limit the work for each redraw, because a screen shows only a few events.
@@ -97,7 +99,7 @@ func (p TopPage) changeLines(limit int) []string {
 			line += " by " + c.Client
 		}
 		if c.Kind == activity.KindHost && !c.End.IsZero() {
-			line += ", back after " + formatAge(c.End.Sub(c.Time))
+			line += ", " + c.Ending + " after " + formatAge(c.End.Sub(c.Time))
 		}
 		lines = append(lines, line)
 	}
@@ -107,19 +109,24 @@ func (p TopPage) changeLines(limit int) []string {
 // outcomeText summarizes the runs of a change, as in "[running on 1, ran on 3] ".
 func outcomeText(c activity.Change) string {
 	var parts []string
-	if nodes := c.Nodes(activity.Failed); len(nodes) > 0 {
-		parts = append(parts, "FAILED on "+scalar.JoinAtMost(nodes, ", ", maxNamedHosts))
+	for _, g := range c.ListGroups() {
+		switch {
+		case g.State == activity.Failed:
+			parts = append(parts, "FAILED on "+scalar.JoinAtMost(g.Nodes, ", ", maxNamedHosts))
+		case g.State == activity.Repaired:
+			parts = append(parts, g.Describe()+" (repaired)")
+		case g.State == activity.Running:
+			parts = append(parts, fmt.Sprint("running on ", len(g.Nodes)))
+		case g.State == activity.Done && c.IsPartial:
+			parts = append(parts, fmt.Sprint("ran on at least ", len(g.Nodes)))
+		case g.State == activity.Done:
+			parts = append(parts, fmt.Sprint("ran on ", len(g.Nodes)))
+		default:
+			parts = append(parts, g.Describe())
+		}
 	}
-	if nodes := c.Nodes(activity.Repaired); len(nodes) > 0 {
-		parts = append(parts, "failed on "+scalar.JoinAtMost(nodes, ", ", maxNamedHosts)+" (repaired)")
-	}
-	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
-		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
-	}
-	if nodes := c.Nodes(activity.Done); len(nodes) > 0 && c.IsPartial {
-		parts = append(parts, fmt.Sprint("ran on at least ", len(nodes)))
-	} else if len(nodes) > 0 {
-		parts = append(parts, fmt.Sprint("ran on ", len(nodes)))
+	if c.Note != "" {
+		parts = append(parts, "result unknown")
 	}
 	if len(parts) == 0 {
 		return ""

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// maxPageRuns limits the runs of successful events in one view, so that the view of a large cluster stays small.
+// maxPageRuns limits the successful runs of events in one view, so that the view of a large cluster stays small.
 const maxPageRuns = 10_000
 
 // BrowserViewOf converts the state of a watcher to the data of the browser page.
@@ -22,15 +22,16 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 	h := current.Health
 	view := ui.View{
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
-		SeenAt: current.SeenAt, Failure: current.Problem, CanFire: canFire,
+		SeenAt: current.SeenAt, Failure: current.DescribeFailure(time.Now()), CanFire: canFire,
 		Hosts: lists.Convert(current.Members, pageHostOf), HostsNote: current.MembersNote,
-		Values: current.ListReleases(), HasValues: current.HasValues, ValuesNote: current.ValuesNote,
+		Changes: current.ListChanges(), ChangesNote: current.DescribeMissingChanges(),
+		ValuesNote: current.DescribeMissingValues(), Commands: buildCommands(format),
 		Key: ui.Key{
-			Epoch: h.Keys.PrimaryEpoch, CreatedAt: current.SeenAt.Add(-time.Duration(h.Keys.AgeSeconds) * time.Second),
+			Epoch: h.Keys.PrimaryEpoch, CreatedAt: current.KeyCreatedAt(),
 			Keeper: term.SafeText(h.Keys.Keeper), Note: current.KeysNote,
 			HostCount: len(h.Keys.Nodes), UnconfirmedNodes: h.Keys.ListUnconfirmed(),
 		},
-		Log: current.WarningLines, ChangesNote: current.ResultsNote,
+		Log: current.WarningLines, LogNote: current.WarningsNote,
 		Authorities: lists.Convert(current.Authorities, func(a *secgossipv1.Authority) ui.Authority {
 			return ui.Authority{
 				Name: term.SafeText(a.GetName()), Class: a.GetClass(),
@@ -39,38 +40,49 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 			}
 		}),
 	}
-	if current.MissingEventsReason != "" {
-		view.ChangesNote = "events are missing: " + current.MissingEventsReason
+	values := current.ListReleases()
+	for _, v := range values {
+		view.Values = append(view.Values, buildRelease(v, view.Changes, format))
+	}
+	if shortenRuns(view.Changes) && view.ChangesNote == "" {
+		view.ChangesNote = "older events list only the hosts on which they have not succeeded"
 	}
 	ui.PlaceHosts(view.Hosts)
-	view.Commands = buildCommands(view.Values, format)
-	for i, p := range slices.Concat(h.Warnings, h.Advice) {
+	for i, p := range slices.Concat(current.ListWarnings(), h.Advice) {
 		if p.IsUnanswered && len(p.Nodes) == 0 {
 			p.Nodes = h.SilentNodes
 		}
 		if len(p.Nodes) == 0 && (p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code) {
 			p.Nodes = []string{h.Node} // the view of the host has the output
 		}
-		next, rollback := formatNextStep(p, view, format)
+		next, rollback := formatNextStep(p, values, format)
 		view.Problems = append(view.Problems, ui.Problem{
 			What: term.SafeText(p.Description), Next: next, Rollback: rollback,
 			Nodes: lists.Convert(p.Nodes, term.SafeText),
 			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
 		})
 	}
-	runs := 0
-	for _, c := range current.ListChanges() {
-		c.LabelDroppedRuns()
-		if c.Kind == activity.KindEvent && c.State == activity.Done {
-			runs += len(c.Runs)
-			if runs > maxPageRuns {
-				view.ChangesNote = "older events that succeeded everywhere are not shown"
-				continue
-			}
-		}
-		view.Changes = append(view.Changes, c)
-	}
 	return view
+}
+
+// shortenRuns sorts the runs of each change by urgency, and drops the successful runs of events beyond maxPageRuns. It
+// reports whether it has dropped a run.
+func shortenRuns(changes []activity.Change) (hasDropped bool) {
+	count := 0
+	for i, c := range changes {
+		slices.SortStableFunc(c.Runs, activity.CompareRuns)
+		if c.Kind != activity.KindEvent {
+			continue
+		}
+		count += len(c.Runs)
+		if count > maxPageRuns {
+			changes[i].Runs = slices.DeleteFunc(c.Runs, func(run activity.Run) bool {
+				return run.State == activity.Done || run.State == activity.NoHandler
+			})
+			hasDropped = true
+		}
+	}
+	return hasDropped
 }
 
 func pageHostOf(m cluster.WatchedMember) ui.Host {

@@ -23,6 +23,7 @@ type console struct {
 	url   string
 	view  atomic.Pointer[View]
 	fired atomic.Pointer[string]
+	stall sync.RWMutex // blocks each call for the view while it is locked
 }
 
 func openConsole(t *testing.T) *console {
@@ -46,7 +47,11 @@ func openConsole(t *testing.T) *console {
 	}
 	c := &console{Browser: b}
 	page := &Page{
-		View: func() View { return *c.view.Load() },
+		View: func() View {
+			c.stall.RLock()
+			defer c.stall.RUnlock()
+			return *c.view.Load()
+		},
 		Runs: func(_ context.Context, host, id string) ([]Run, error) {
 			output := []Output{{Source: "stderr", Text: "written on " + host}}
 			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
@@ -56,6 +61,7 @@ func openConsole(t *testing.T) *console {
 			return []Table{
 				{Title: "Clients", Columns: []string{"Name", "Grants"}, Rows: slices.Repeat([][]string{{name, "admin"}}, 30)},
 				{Title: "Evictions"}, {Title: "Refused calls at " + name, Note: "this needs the grant admin"},
+				{Title: fmt.Sprint("Rotated to ", c.view.Load().Key.Epoch)},
 			}
 		},
 		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
@@ -124,7 +130,7 @@ func (c *console) visitAllViews(host, value, change, condition string) {
 
 // rolloutView returns a cluster in which deploy v2 has failed on web-2, nine hours ago.
 func rolloutView(cluster string, hosts int, isRolledBack bool) View {
-	view := View{Cluster: cluster, Node: "web-1", SeenAt: time.Now(), HasValues: true, Log: []string{"level=WARN raw"}}
+	view := View{Cluster: cluster, Node: "web-1", SeenAt: time.Now(), Log: []string{"level=WARN raw"}}
 	night := time.Now().Add(-9 * time.Hour)
 	var reports []activity.Change
 	var states []activity.HostValue
@@ -155,9 +161,11 @@ func rolloutView(cluster string, hosts int, isRolledBack bool) View {
 		view.Problems = []Problem{{What: "web-2: handler 0 failed", Nodes: []string{"web-2"}}}
 	}
 	PlaceHosts(view.Hosts)
-	view.Values = []activity.Value{{Name: "deploy", Text: "v1", Client: "ci", Time: night}}
+	view.Values = []Release{{Value: activity.Value{Name: "deploy", Text: "v1", Client: "ci", Time: night}}}
 	view.Values[0].SetHosts(states)
-	view.Commands.Rollbacks = map[string]string{"deploy": "`secgossip set --wait deploy v1`"}
+	if !isRolledBack {
+		view.Values[0].FailedChange, view.Values[0].Advice = "broken", "to roll back, run `secgossip set --wait deploy v1`"
+	}
 	view.Changes = activity.Merge(reports, func(string) bool { return true })
 	return view
 }
@@ -167,7 +175,8 @@ func TestPageWorksInABrowser(t *testing.T) {
 	showHostsKeyAndEvents(c)
 	nameMissingGrants(c)
 	followFailureAndRollback(c)
-	offerNoReleaseOfAnEvictedClient(c)
+	showRotationWithItsKey(c)
+	reportStalledConnection(c)
 	formatOnlyOwnCommands(c)
 	showRefusedVersion(c)
 	searchManyHostsOnAPhone(c)
@@ -177,23 +186,41 @@ func TestPageWorksInABrowser(t *testing.T) {
 	}
 }
 
-func offerNoReleaseOfAnEvictedClient(c *console) {
-	stored := rolloutView("stored", 3, false)
-	stored.Values[0].IsRevoked = true
-	// The stored value has failed, and the view does not show whether the client of v1 was evicted.
-	earlier := rolloutView("earlier", 3, false)
-	earlier.Values[0].Text = "v2"
-	for _, view := range []View{stored, earlier} {
-		c.load(view, 1280)
-		c.awaitText(".releases", "Show output")
-		c.Await("!document.body.textContent.includes('secgossip set --wait')")
-	}
+// reportStalledConnection lets a call hang with an open connection. The timers of the page run 20 times faster, and
+// waited adds up their real delays since the last answer.
+func reportStalledConnection(c *console) {
+	c.load(rolloutView("stalled", 3, true), 1280)
+	c.awaitText("h1", "All is well")
+	c.Evaluate(`(real => (window.setTimeout = (f, delay) => real(() => {
+		window.waited = [delay, window.waited?.[0] ?? 0];
+		f();
+	}, delay / 20)))(setTimeout)`)
+	c.stall.Lock()
+	c.awaitText("main", "This is the last known state")
+	c.Await("!document.body.textContent.includes('All is well') && waited[0] + waited[1] <= 15000")
+	c.stall.Unlock()
+	c.awaitText("h1", "All is well")
+}
+
+// showRotationWithItsKey checks that no table of the page Security is older than the key above it.
+func showRotationWithItsKey(c *console) {
+	view := rolloutView("rotation", 3, true)
+	view.Key = Key{Epoch: 1, CreatedAt: time.Now()}
+	c.load(view, 1280)
+	c.openTab("Security")
+	c.awaitText("main", "Rotated to 1")
+	view.Key.Epoch = 2
+	c.view.Store(&view)
+	c.awaitText(".key", "Key 2")
+	c.Evaluate("window.withNewKey = document.body.textContent")
+	c.Await("!withNewKey.includes('Rotated to 1')")
+	c.awaitText("main", "Rotated to 2")
 }
 
 func formatOnlyOwnCommands(c *console) {
 	const command, foreign = "secgossip --home h set --wait deploy 'a  b'", "`touch  mark`"
 	view, rollback := rolloutView("commands", 3, false), "`"+command+"`"
-	view.Commands.Rollbacks["deploy"], view.ChangesNote = rollback, "see "+foreign
+	view.Values[0].Advice, view.ChangesNote = rollback, "see "+foreign
 	view.Problems = []Problem{{What: foreign, Next: "run " + foreign + " or " + rollback, Rollback: rollback}}
 	c.load(view, 1280)
 	c.awaitCount("code", 2) // in the warning, and below the value
@@ -213,6 +240,7 @@ func followFailureAndRollback(c *console) {
 
 	c.followLink("a", "Show output")
 	c.awaitText("pre", "written on web-2")
+	c.awaitText(".rollback code", "secgossip set --wait deploy v1")
 	c.followLink("main a", "web-2")
 	c.awaitText("h1", "web-2")
 	c.Evaluate("(window.isOld = true, location.reload())")
@@ -226,8 +254,8 @@ func followFailureAndRollback(c *console) {
 	c.TabTo(".recent li a", "deploy v2")
 	c.view.Store(new(rolloutView("shop", 3, true)))
 	c.awaitText("h1", "All is well")
-	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2, repaired after 4 min')")
-	c.awaitText(".repairs", "deploy v2 failed on web-2, 9 h ago")
+	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2. Repaired after 4 min')")
+	c.awaitText(".repairs", "deploy v2, 9 h ago. Failed on web-2.")
 	c.Await("document.querySelector('.band.bad').offsetWidth > 5")
 
 	c.openTab("Security")
@@ -250,12 +278,12 @@ func showRefusedVersion(c *console) {
 		view.Values[0].SetHosts(nil) // no job has a set: filter
 		view.Changes = slices.Insert(view.Changes, 0, activity.Change{
 			ID: "typo", Kind: activity.KindValue, Name: "deploy", Text: "v/3", Time: time.Now(), State: activity.NotRun,
-			Runs: []activity.Run{{Node: "web-2", State: activity.NotRun, Reason: "refused", Begin: time.Now()}},
+			Runs: []activity.Run{{Node: "web-2", State: activity.NotRun, Reason: "refused", Begin: time.Now(), HasNoJob: true}},
 		})
+		view.Changes[0].Summarize()
 		c.load(view, width)
 		c.awaitText(".recent", "Not run on web-2 (refused).")
 		c.awaitText(".releases", "Show output")
-		c.awaitCount(".releases code", 0)
 		c.awaitCount(".band", 4)
 		c.Await(`[...document.querySelectorAll('.band')].map(band => band.getBoundingClientRect()).every(band => {
 			const mark = document.querySelector('.mark svg').getBoundingClientRect();
@@ -296,12 +324,12 @@ func showHostileTexts(c *console) {
 	long := attack + strings.Repeat("x", 4000) + strings.Join(hostiletext.Texts(7, 20, "canary"), "")
 	now := time.Now()
 	view := View{
-		Cluster: attack, Node: attack, SeenAt: now, HasValues: true, CanFire: true, Log: []string{long},
+		Cluster: attack, Node: attack, SeenAt: now, CanFire: true, Log: []string{long},
 		Problems: []Problem{{What: long, Next: "run `" + attack + "`", Nodes: []string{attack}}},
 		Hosts: []Host{{
 			Name: attack, Status: "alive", Detail: attack, IsExpected: true, Tags: map[string]string{attack: long},
 		}},
-		Values:      []activity.Value{{Name: attack, Text: long, Client: attack, Time: now}},
+		Values:      []Release{{Value: activity.Value{Name: attack, Text: long, Client: attack, Time: now}}},
 		Key:         Key{Epoch: 1, CreatedAt: now, Keeper: attack, HostCount: 1, UnconfirmedNodes: []string{attack}},
 		Authorities: []Authority{{Name: attack, ExpiresAt: now}},
 		Changes: activity.Merge([]activity.Change{{

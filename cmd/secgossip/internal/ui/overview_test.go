@@ -11,7 +11,7 @@ import (
 func showHostsKeyAndEvents(c *console) {
 	now := time.Now()
 	view := View{
-		Cluster: "new", Node: "a", SeenAt: now, HasValues: true,
+		Cluster: "new", Node: "a", SeenAt: now,
 		Hosts: []Host{
 			{Name: "a", Status: "alive", Detail: "alive", IsExpected: true},
 			{Name: "b", Status: "alive", Detail: "alive", IsExpected: true, RTT: new(0.012)},
@@ -31,6 +31,7 @@ func showHostsKeyAndEvents(c *console) {
 		ID: "1", Kind: activity.KindEvent, Name: "greet", Client: "dana", Time: now, State: activity.Failed,
 		Runs: []activity.Run{{Node: "b", State: activity.Failed, Reason: "exit code 1", Begin: now, IsLatest: true}},
 	}}
+	view.Changes[0].Summarize()
 	c.load(view, 1280)
 	c.awaitText(".recent", "greetby dana")
 	c.awaitText(".recent", "Failed on b (exit code 1).")

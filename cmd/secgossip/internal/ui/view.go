@@ -6,7 +6,8 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 )
 
-// View holds the state of the cluster that the page shows.
+// View holds the state of the cluster that the page shows. Each list has a note with the reason why it is unknown or
+// incomplete. An empty list without a note means that no such item exists.
 type View struct {
 	Cluster string    `json:"cluster"`
 	Node    string    `json:"node"`          // host of the agent that answers
@@ -18,23 +19,29 @@ type View struct {
 	Hosts     []Host    `json:"hosts"`      // hosts with problems first
 	HostsNote string    `json:"hosts_note"` // why Hosts, Problems and Authorities are missing
 
-	Values      []activity.Value  `json:"values"`
-	HasValues   bool              `json:"has_values"`  // false until the hosts have answered
-	ValuesNote  string            `json:"values_note"` // why Values is incomplete
-	Changes     []activity.Change `json:"changes"`     // newest first
+	Values      []Release         `json:"values"`
+	ValuesNote  string            `json:"values_note"`
+	Changes     []activity.Change `json:"changes"` // newest first; their runs have the most urgent first
 	ChangesNote string            `json:"changes_note"`
 
 	Key         Key         `json:"key"`
 	Authorities []Authority `json:"authorities"`
 	Log         []string    `json:"log"` // warnings of the agent, newest first
+	LogNote     string      `json:"log_note"`
 	Commands    Commands    `json:"commands"`
 }
 
 // Commands holds the texts that the page formats as commands. They mark each command with backticks.
 type Commands struct {
-	Set       string            `json:"set"`
-	Event     string            `json:"event"`
-	Rollbacks map[string]string `json:"rollbacks"` // by the name of a value; each sets the stored text again
+	Set   string `json:"set"`
+	Event string `json:"event"`
+}
+
+// Release is a stored value, with the way back after a failed rollout.
+type Release struct {
+	activity.Value
+	FailedChange string `json:"failed_change"` // ID of the latest change that has left a host in a failed state
+	Advice       string `json:"advice"`        // marks each command with backticks; empty without FailedChange
 }
 
 // Key describes the gossip key that the agent uses.
@@ -51,7 +58,7 @@ type Key struct {
 type Problem struct {
 	What     string    `json:"what"`
 	Next     string    `json:"next"`
-	Rollback string    `json:"rollback"` // the entry of Commands.Rollbacks that Next contains; may be empty
+	Rollback string    `json:"rollback"` // the console's own command in Next, with backticks; may be empty
 	Nodes    []string  `json:"nodes"`
 	Since    time.Time `json:"since,omitzero"`
 	IsAdvice bool      `json:"advice"`

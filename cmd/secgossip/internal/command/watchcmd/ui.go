@@ -40,14 +40,17 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 			ctx, stop := e.UntilInterrupted(cmd.Context())
 			defer stop()
 			w, canFire := cluster.NewWatcher(s), s.IsGranted(rpcauth.FireEvent) // the agent still checks each event
-			readView := func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire, e.LocalizeHint) }
+			format := console.HintFormat(e.LocalizeHint)
+			if s.Operator == nil {
+				format = format.WithoutClient()
+			}
 			page := &ui.Page{
-				View: readView,
+				View: func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire, format) },
 				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
 					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
 				},
 				Security: func(ctx context.Context) []ui.Table {
-					return console.ReadSecurity(ctx, s, readView().Node, e.LocalizeHint)
+					return console.ReadSecurity(ctx, s, w.Snapshot().Health.Node, format)
 				},
 				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
 					return performBrowserAction(ctx, s, action, input)

@@ -1,64 +1,39 @@
 // This module shows the recent past: rollouts, events, and hosts that were absent.
 
 import {h} from './dom.js';
-import {compareText, formatClock, formatPeriod, listNames, plural, titleOf} from './format.js';
+import {formatClock, formatPeriod, titleOf} from './format.js';
 import {
+  advice,
   age,
   badge,
   card,
   clockTime,
-  empty,
   firstOf,
   heading,
   hostLink,
   icon,
   labelOf,
   note,
+  panel,
   release,
   search,
   searchBox,
+  sentence,
   table,
   valueLink,
 } from './parts.js';
 import {runList} from './runs.js';
-import {addressOf, call, getOption, redraw, setOption} from './state.js';
+import {addressOf, call, getOption, redraw, setOption, silence} from './state.js';
 import {timelineCard} from './timeline.js';
 
-const urgency = ['failed', 'not run', 'running', 'repaired', 'done', 'gone'];
-
-export const nodesOf = (change, state) =>
-  [...new Set((change.runs ?? []).filter(run => run.state === state).map(run => run.node))].sort(compareText);
-
-// sharedReason returns the reason of the runs in a state, in parentheses, if they all have the same reason.
-function sharedReason(change, state) {
-  const reasons = [...new Set(change.runs.filter(run => run.state === state).map(run => run.reason))];
-  return reasons.length === 1 && reasons[0] ? ` (${reasons[0]})` : '';
-}
-
-// describeResult returns the result of a change in words, with problems first.
-function describeResult(change) {
-  if (change.kind === 'host') {
-    return change.end
-      ? `Back after ${formatPeriod(change.time, change.end)}`
-      : change.state === 'failed'
-        ? 'Still down'
-        : '';
-  }
-  if (!change.runs) return change.kind === 'event' ? 'No runs reported.' : '';
-  const [failed, notRun, running, repaired, done, gone] = urgency.map(state => nodesOf(change, state));
-  const delay = change.end ? ' after ' + formatPeriod(change.time, change.end) : '';
-  const doneHosts = done.length > 2 || change.partial ? plural(done.length, 'host') : listNames(done);
-  return [
-    failed.length && `Failed on ${listNames(failed)}${sharedReason(change, 'failed')}.`,
-    notRun.length && `Not run on ${listNames(notRun)}${sharedReason(change, 'not run')}.`,
-    repaired.length && `Failed on ${listNames(repaired)}, repaired${delay}.`,
-    running.length && `In progress on ${listNames(running)}.`,
-    gone.length && `Not completed on ${listNames(gone)} (no longer in the cluster).`,
-    done.length && `Done on ${change.partial ? 'at least ' : ''}${doneHosts}.`,
+// describeResult returns the result of a change, or the reason why it is unknown.
+export const describeResult = change =>
+  [
+    change.result || sentence(change.note),
+    change.ending && sentence(`${change.ending} after ${formatPeriod(change.time, change.end)}`),
   ]
     .filter(Boolean)
     .join(' ');
-}
 
 function changeRow(change) {
   const href = change.kind === 'host' ? addressOf('hosts', change.name) : addressOf('changes', change.id);
@@ -80,8 +55,11 @@ function changeRow(change) {
   );
 }
 
-export const changeList = changes =>
-  changes.length ? h('ol.changes', changes.map(changeRow)) : empty('No changes recorded.');
+export const changeList = changes => h('ol.changes', changes.map(changeRow));
+
+// historyPanel shows the first changes of a list.
+export const historyPanel = (view, changes, limit, emptyText = 'No changes recorded.') =>
+  panel(changes, view.changes_note, emptyText, all => firstOf('changes', all, limit, changeList));
 
 let fireResult = {};
 
@@ -91,7 +69,9 @@ async function fire(event) {
   const body = JSON.stringify(Object.fromEntries(new FormData(event.target)));
   fireResult = {isPending: true, result: 'Sending …'};
   redraw();
-  fireResult = await call('do/event', {method: 'POST', body}).catch(error => ({error: error.message}));
+  fireResult = await call('do/event', {method: 'POST', body}).catch(error => ({
+    error: error.message + (error.message === silence ? '. The event may have been sent.' : ''),
+  }));
   redraw();
 }
 
@@ -118,7 +98,7 @@ export function changesView(view) {
   return [
     heading('Changes', searchBox('Search changes', 'Name, value, client, host or result')),
     view.can_fire && fireForm(),
-    h('section.card', firstOf('changes', found, 50, changeList), note(view.changes_note)),
+    h('section.card', historyPanel(view, found, 50, getOption('q') ? 'No change matches.' : undefined)),
     h(
       'p.soft',
       'The agent keeps 24 hours of events and host outages. Each host keeps its last 20 runs for a value.',
@@ -139,9 +119,10 @@ function describeRun(run) {
 
 export function changeView(view, id) {
   const change = view.changes.find(c => c.id === id || c.runs?.some(run => run.id === id));
-  if (!change) return view.has_values || view.values_note ? null : empty('Asking the hosts …');
-  const runs = (change.runs ?? []).toSorted((a, b) => urgency.indexOf(a.state) - urgency.indexOf(b.state));
+  if (!change) return null;
+  const runs = change.runs ?? [];
   const chosen = runs.find(run => run.node === getOption('output')) ?? runs[0];
+  const value = view.values.find(v => v.failed_change === change.id);
   const outputButton = run =>
     h(
       'button.link',
@@ -158,6 +139,7 @@ export function changeView(view, id) {
       change.state && badge(change.state),
       h('p.soft', change.client && `By ${change.client}, `, age(change.time), ` at ${formatClock(change.time)}`),
     ),
+    value && h('section.card.rollback', h('p', advice(value))),
     chosen
       ? [
           card('output', ['Output on ', hostLink(chosen.node)], null, runList(view, chosen.node, chosen.id)),
@@ -172,7 +154,7 @@ export function changeView(view, id) {
                   run.node + run.begin,
                   hostLink(run.node),
                   describeRun(run),
-                  clockTime(run.begin),
+                  run.no_job ? '–' : clockTime(run.begin),
                   run.end ? formatPeriod(run.begin, run.end) : '–',
                   outputButton(run),
                 ]),
@@ -181,6 +163,6 @@ export function changeView(view, id) {
           ),
           change.kind === 'value' && timelineCard(view, {name: change.name, isAboutValue: true, change}),
         ]
-      : h('section.card', empty('No host has reported a run for this change.')),
+      : h('section.card', note(change.note) || h('p.empty', change.result)),
   ];
 }

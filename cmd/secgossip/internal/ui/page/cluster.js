@@ -4,7 +4,7 @@ import {h} from './dom.js';
 import {count, formatRoundTrip} from './format.js';
 import {expiry} from './hosts.js';
 import {keyCard} from './key.js';
-import {badge, card, empty, firstOf, heading, isLive, note, search, searchBox, table} from './parts.js';
+import {badge, card, firstOf, heading, isLive, note, panel, search, searchBox, table} from './parts.js';
 import {getOption, setOption} from './state.js';
 
 // The map appears only if hosts are further apart than this, in seconds. Within one region, it is useless.
@@ -118,17 +118,17 @@ export const logView = view => [
   ),
   h(
     'section.card',
-    view.log.length
-      ? firstOf(
-          'lines',
-          search(view.log, line => line),
-          100,
-          lines =>
-            h(
-              'ol.log',
-              lines.map(line => h('li', {key: line}, line)),
-            ),
-        )
-      : empty('No warnings.'),
+    panel(view.log, view.log_note, 'No warnings since the agent started.', all =>
+      firstOf(
+        'lines',
+        search(all, line => line),
+        100,
+        lines =>
+          h(
+            'ol.log',
+            lines.map(line => h('li', {key: line}, line)),
+          ),
+      ),
+    ),
   ),
 ];

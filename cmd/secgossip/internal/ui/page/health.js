@@ -1,8 +1,8 @@
 // This module shows the problems and the advice of `secgossip status`, and the failures that are over.
 
-import {nodesOf} from './changes.js';
+import {describeResult} from './changes.js';
 import {h} from './dom.js';
-import {count, day, formatAge, formatPeriod, listNames, plural, titleOf} from './format.js';
+import {count, day, formatAge, listNames, plural, titleOf} from './format.js';
 import {age, firstOf, hostLink, icon, isLive, note, withCode} from './parts.js';
 import {addressOf} from './state.js';
 
@@ -41,9 +41,7 @@ function repairList(view) {
 
 function repairRow(change) {
   const href = change.runs ? addressOf('changes', change.id) : addressOf('hosts', change.name);
-  const where = change.runs ? ` failed on ${listNames(nodesOf(change, 'repaired'))}` : '';
-  const result = `${change.runs ? 'Repaired' : 'Back'} after ${formatPeriod(change.time, change.end)}.`;
-  const text = h('span', h('a', {href}, titleOf(change)), `${where}, ${formatAge(change.time)}. ${result}`);
+  const text = h('span', h('a', {href}, titleOf(change)), `, ${formatAge(change.time)}. ${describeResult(change)}`);
   return h('li', {key: change.id}, icon('repaired'), text);
 }
 
@@ -51,8 +49,8 @@ function repairRow(change) {
 function headline(view, problems) {
   const suspects = view.hosts.filter(host => host.status === 'suspect').map(host => host.name);
   const active = view.changes.find(c => c.state === 'running');
-  if (view.failure) return ['no answer', 'The agent is not answering'];
-  if (view.hosts_note) return ['info', 'Cluster health is unknown'];
+  if (view.failure) return ['no answer', 'The current state is unknown'];
+  if (view.hosts_note) return ['', 'Cluster health is unknown'];
   if (problems.length) return ['failed', plural(problems.length, 'problem')];
   if (suspects.length) return ['no answer', `No answer yet from ${listNames(suspects)}`];
   if (active) return ['running', `${titleOf(active)} is in progress`];

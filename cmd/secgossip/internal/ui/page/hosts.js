@@ -1,6 +1,6 @@
 // This module shows the list of hosts, and one host.
 
-import {changeList} from './changes.js';
+import {historyPanel} from './changes.js';
 import {h} from './dom.js';
 import {compareText, count, formatDate, formatPeriod, formatRoundTrip, plural} from './format.js';
 import {listProblems, problemList} from './health.js';
@@ -22,6 +22,7 @@ import {
   release,
   search,
   searchBox,
+  sentence,
   table,
   valueLink,
 } from './parts.js';
@@ -151,31 +152,29 @@ export function hostsView(view) {
   ];
 }
 
-// changesOf returns the changes that concern a host, each with only the runs of that host.
+// changesOf returns the absences of a host, and one change for each of its runs.
 const changesOf = (view, name) =>
-  view.changes.flatMap(change => {
-    const runs = (change.runs ?? []).filter(run => run.node === name),
-      repaired = runs.find(run => run.state === 'repaired');
-    if (runs.length)
-      return [
-        {
-          ...change,
-          runs,
-          partial: false,
-          time: runs[0].begin,
-          state: (repaired ?? runs.at(-1)).state,
-          end: repaired?.repaired_at,
-        },
-      ];
-    return change.kind === 'host' && change.name === name ? [change] : [];
-  });
+  view.changes.flatMap(change =>
+    change.kind === 'host' && change.name === name
+      ? [change]
+      : (change.runs ?? [])
+          .filter(run => run.node === name)
+          .map(run => ({
+            ...change,
+            time: run.begin,
+            state: run.state,
+            result: sentence([run.repaired_at ? 'failed' : run.state, run.reason].filter(Boolean).join(': ')),
+            end: run.repaired_at,
+            ending: run.repaired_at && run.state,
+          })),
+  );
 
 export function hostView(view, name) {
   const host = view.hosts.find(host => host.name === name),
     changes = changesOf(view, name);
-  const history = card('history', 'History', null, firstOf('changes', changes, 10, changeList));
+  const history = card('history', 'History', null, historyPanel(view, changes, 10));
   if (view.hosts_note) return [heading(name), h('section.card', note(view.hosts_note)), history];
-  if (!host) return changes.length ? [heading(name, badge('gone')), history] : null;
+  if (!host) return changes.length ? [heading(name, badge('gone', 'Not in the cluster')), history] : null;
   const problems = listProblems(view, name);
   const values = view.values.flatMap(v => v.hosts.filter(entry => entry.node === name).map(entry => [v.name, entry]));
   return [

@@ -7,21 +7,24 @@ import {formatAge, second} from './format.js';
 import {listProblems} from './health.js';
 import {hostView, hostsView} from './hosts.js';
 import {overview} from './overview.js';
-import {empty, heading} from './parts.js';
+import {empty, heading, note, sentence} from './parts.js';
 import {securityView} from './security.js';
-import {addressOf, call, readAddress} from './state.js';
+import {addressOf, call, readAddress, silence} from './state.js';
 import {valueView, valuesView} from './values.js';
 
-// Each tab has a path, a title, a view, and a view for one of its items. A view of an unknown item returns nothing.
+// Each tab has a path, a title, a view, a view for one of its items, and the notes that explain why an item may be
+// missing. The view of a missing item returns nothing.
 const tabs = [
   ['', 'Overview', overview],
   ['hosts', 'Hosts', hostsView, hostView],
-  ['values', 'Values', valuesView, valueView],
-  ['changes', 'Changes', changesView, changeView],
+  ['values', 'Values', valuesView, valueView, ['values_note']],
+  ['changes', 'Changes', changesView, changeView, ['changes_note', 'values_note']],
   ['cluster', 'Cluster', clusterView],
   ['security', 'Security', securityView],
   ['log', 'Log', logView],
 ];
+
+const maxPause = 5 * second;
 
 const [header, alert, main] = ['header', 'alert', 'main'].map(id => document.getElementById(id));
 let view,
@@ -29,7 +32,7 @@ let view,
 
 function show() {
   const [path, item] = readAddress().parts;
-  const [, title, listView, itemView] = tabs.find(([tab]) => tab === path) ?? [];
+  const [, title, listView, itemView, notes = []] = tabs.find(([tab]) => tab === path) ?? [];
   const problems = view ? listProblems(view).length : 0;
   update(
     header,
@@ -52,14 +55,15 @@ function show() {
   );
 
   const reason = failure || view?.failure;
-  update(alert, reason && reason[0].toUpperCase() + reason.slice(1) + '.');
+  update(alert, sentence(reason));
   alert.hidden = !reason;
   main.classList.toggle('stale', Boolean(reason));
-  if (!view) return update(main, !reason && empty('Asking the agent …'));
+  if (!view) return update(main, !reason && note('asking the agent …'));
 
+  const doubt = notes.map(name => view[name]).find(Boolean);
   const content = (item ? itemView?.(view, item) : listView?.(view)) ?? [
-    heading('Not found'),
-    empty('This agent has no record of that item. ', h('a', {href: addressOf()}, 'Go to the overview')),
+    heading(doubt ? item : 'Not found'),
+    note(doubt) || empty('This agent has no record of that item. ', h('a', {href: addressOf()}, 'Go to the overview')),
   ];
   update(main, [
     reason && empty(`This is the last known state. The agent last answered ${formatAge(view.seen)}.`),
@@ -69,23 +73,26 @@ function show() {
   document.title = (problems ? `(${problems}) ` : '') + [item ? name : title, view.cluster].filter(Boolean).join(' · ');
 }
 
+function fail(reason) {
+  failure = reason;
+  if (view) view.failure = reason;
+  show();
+}
+
 async function poll() {
   const begin = performance.now();
   try {
-    const fresh = await call('view');
+    const fresh = await call('view', {onStall: () => fail(silence)});
     for (const list of ['problems', 'hosts', 'values', 'changes', 'authorities', 'log']) fresh[list] ??= [];
     if (fresh.seen) view = fresh; // the agent has answered at least once
     failure = fresh.seen ? '' : fresh.failure;
-  } catch (error) {
-    failure = error.message;
-    if (view) view.failure = failure;
-  }
-  try {
     show();
+  } catch (error) {
+    fail(error.message);
   } finally {
     // A large cluster needs more time for each view, and is polled less often.
-    const pause = !view?.has_values ? second / 2 : document.hidden ? 5 * second : second;
-    setTimeout(poll, Math.min(10 * second, Math.max(pause, 5 * (performance.now() - begin))));
+    const pause = document.hidden ? maxPause : Math.max(second, 5 * (performance.now() - begin));
+    setTimeout(poll, Math.min(maxPause, pause));
   }
 }
 

@@ -6,7 +6,7 @@ import {compareText, day} from './format.js';
 import {adviceCard, healthCard} from './health.js';
 import {hostTitle, roundTrip} from './hosts.js';
 import {keyCard} from './key.js';
-import {card, empty, firstOf, hostStatus, isFinished, note, table, withCode} from './parts.js';
+import {card, firstOf, hostStatus, isFinished, note, panel, table, withCode} from './parts.js';
 import {addressOf} from './state.js';
 import {timelineCard} from './timeline.js';
 import {valueLine, valueSummary} from './values.js';
@@ -37,11 +37,12 @@ function eventsCard(view) {
     'recent',
     'Events',
     seeAll('changes', 'All changes'),
-    events.length
-      ? changeList(events.slice(0, maxEvents))
-      : !view.changes_note &&
-          empty(withCode(`No events in the last 24 hours. Fire one with ${view.commands.event}.`)),
-    note(view.changes_note),
+    panel(
+      events.slice(0, maxEvents),
+      view.changes_note,
+      withCode(`No events in the last 24 hours. Fire one with ${view.commands.event}.`),
+      changeList,
+    ),
   );
 }
 

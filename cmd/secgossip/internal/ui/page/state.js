@@ -1,5 +1,7 @@
 // This module holds the address of the present view, and the calls to `secgossip ui`.
 
+import {second} from './format.js';
+
 // The key arrives in the URL, and is stored only for this tab.
 const givenKey = new URLSearchParams(location.search).get('key');
 if (givenKey) {
@@ -7,14 +9,53 @@ if (givenKey) {
   history.replaceState(null, '', '/' + location.hash);
 }
 
-// call returns the JSON answer for a path. It throws an error with the reason.
-export async function call(path, options) {
+// A stalled connection, as through `ssh -L`, causes no error. After stallTime, the page reports the silence. The call
+// continues until callTime, so that a slow answer still arrives.
+const stallTime = 8 * second,
+  callTime = 60 * second,
+  maxAnswers = 32;
+
+export const silence = 'secgossip ui is not answering. If it has exited, start it again and open the URL that it prints';
+
+// call returns the JSON answer for a path. It throws an error with the reason, and calls onStall if the answer is late.
+export async function call(path, {onStall, ...options} = {}) {
   const headers = {'Secgossip-Key': sessionStorage.getItem('key') ?? ''};
-  const answer = await fetch(path, {...options, headers}).catch(() => {
-    throw new Error('secgossip ui is not answering. Start it again, and open the URL that it prints');
-  });
-  if (!answer.ok) throw new Error((await answer.text()).trim());
-  return answer.json();
+  const stall = onStall && setTimeout(onStall, stallTime);
+  let answer, text;
+  try {
+    answer = await fetch(path, {...options, headers, signal: AbortSignal.timeout(callTime)});
+    text = await answer.text();
+  } catch {
+    throw new Error(silence);
+  } finally {
+    clearTimeout(stall);
+  }
+  if (!answer.ok) throw new Error(text.trim());
+  return JSON.parse(text);
+}
+
+const answers = new Map(); // by path
+
+// read returns the latest answer for a path, with its items, its error and the trigger at the time of the call. It asks
+// again after the pause that pauseOf returns for that answer.
+export function read(path, trigger, pauseOf) {
+  const answer = answers.get(path) ?? {askedAt: -Infinity};
+  answers.delete(path); // the oldest entry is then the entry that was not shown for the longest time
+  answers.set(path, answer);
+  if (answers.size > maxAnswers) answers.delete(answers.keys().next().value);
+  if (!answer.isPending && !document.hidden && performance.now() - answer.askedAt >= pauseOf(answer)) {
+    answer.isPending = true;
+    call(path)
+      .then(
+        items => ({items: items ?? [], error: ''}),
+        error => ({error: error.message}),
+      )
+      .then(result => {
+        Object.assign(answer, result, {isPending: false, askedAt: performance.now(), trigger});
+        redraw();
+      });
+  }
+  return answer;
 }
 
 // redraw asks main.js to show the present view again.

@@ -8,7 +8,7 @@ const maxRows = 10;
 const tickDistance = 14; // in percent of the axis
 
 const isFailure = state => state === 'failed' || state === 'repaired';
-const isTrouble = state => isFailure(state) || state === 'not run';
+const isTrouble = state => isFailure(state) || ['bad', 'warn'].includes(toneOf(state));
 
 // listRows returns the bands, marks and absences of each host, oldest first.
 function listRows(view, {name, node, isAboutValue}) {
@@ -34,8 +34,8 @@ function listRows(view, {name, node, isAboutValue}) {
     for (const run of change.runs ?? []) {
       const title = `${titleOf(change)}: ${labelOf(run.state).toLowerCase()}`;
       const item = {begin: Date.parse(run.begin), state: run.state, text: change.text, title};
-      // After a text that was not run, the host still has its previous text.
-      if (isOfValue && run.state !== 'not run') rows.get(run.node)?.bands.push(item);
+      // Without a job, the host still has its previous text.
+      if (isOfValue && !run.no_job) rows.get(run.node)?.bands.push(item);
       else if (isTrouble(run.state)) rows.get(run.node)?.marks.push(item);
     }
   }
