@@ -30,7 +30,7 @@ func (tr *trial) occupy(n *lab.Node, r *request) (release func()) {
 }
 
 // expireBacklog lets an event expire in its queue, and restarts the agent. It then fires another event of that name,
-// which must not hide a missed choice or address.
+// which must not hide the missed payload unless it is a version.
 func (tr *trial) expireBacklog(n *lab.Node, j job) {
 	release := tr.occupy(n, tr.newRequest(j))
 	r := tr.newRequest(j)

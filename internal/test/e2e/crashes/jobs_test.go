@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ type job string
 
 const (
 	handlerJob job = "script"
+	folderJob  job = "purge" // a script in the folder handlers
 	plainJob   job = "plain" // an action without an argument
 	choiceJob  job = "choice"
 	addressJob job = "address"
@@ -24,7 +26,7 @@ const (
 )
 
 func listJobs() []job {
-	return []job{handlerJob, plainJob, choiceJob, addressJob, versionJob, valueJob}
+	return []job{handlerJob, folderJob, plainJob, choiceJob, addressJob, versionJob, valueJob}
 }
 
 // hasSeparateArguments reports whether each argument is a separate job, which no later event replaces.
@@ -60,6 +62,7 @@ echo "end,$job,$argument" >> $ledger
 const jobSettings = `profile: local
 handlers:
 - {on: 'user:script', run: PROGRAM script, timeout: TIMEOUT, writable: [LEDGER, HOLDS]}
+- {name: purge, timeout: TIMEOUT, writable: [LEDGER, HOLDS]}
 actions:
   plain: {on: 'user:plain', run: 'PROGRAM plain ""', user: USER, timeout: TIMEOUT}
   choice: {on: 'user:choice', run: 'PROGRAM choice "$1"', user: USER, timeout: TIMEOUT, argument: [CHOICES]}
@@ -79,6 +82,12 @@ func writeAllJobs(c *cluster, host string) {
 	c.must(os.Mkdir(c.holdFolder(host), 0o700))
 	c.must(os.Chown(c.holdFolder(host), c.Handlers.UID, c.Handlers.GID))
 	c.must(c.WriteProgram(host+".sh", fmt.Sprintf(jobScript, c.Output(host), c.holdFolder(host))))
+	folder := homedir.Home(c.PathOf(host)).Handlers()
+	c.must(os.MkdirAll(folder, 0o700))
+	script := fmt.Sprintf("#!/bin/sh\nexec %s %s\n", c.Program(host+".sh"), folderJob)
+	path := filepath.Join(folder, string(folderJob))
+	c.must(os.WriteFile(path, []byte(script), 0o755))
+	c.must(os.Chmod(path, 0o755)) // overrides the umask
 	c.writeJobSettings(host, time.Hour)
 }
 

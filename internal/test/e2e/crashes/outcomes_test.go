@@ -67,28 +67,23 @@ func (tr *trial) judgeOutcome(n *lab.Node, r *request) error {
 
 // canBeReplaced reports whether docs/reference/order.md lets a later request replace r.
 func (tr *trial) canBeReplaced(r *request) bool {
-	if r.job.takesVersion() {
-		return slices.ContainsFunc(tr.requests, func(later *request) bool {
-			return later.job == r.job && later.number > r.number && !later.isInvalid
-		})
-	}
-	return r.canCoalesce && !r.job.hasSeparateArguments() && tr.hasSuccessor(r)
+	return (r.canCoalesce || r.job.takesVersion()) && tr.hasReplacingSuccessor(r)
 }
 
-// checkMissedIsReported returns an error unless `status` reports an expired event, or a later request may have cleared
-// the warning. An outcome is not enough, because a user who did not wait has no reason to look it up.
+// checkMissedIsReported returns an error unless `status` reports an expired event, or a later request has replaced
+// it. An outcome is not enough, because a user who did not wait has no reason to look it up.
 func (tr *trial) checkMissedIsReported(n *lab.Node, r *request) error {
-	if !r.job.hasSeparateArguments() && tr.hasSuccessor(r) {
+	if tr.hasReplacingSuccessor(r) {
 		return nil
 	}
 	var status struct {
-		Warnings, Advice []struct {
+		Warnings []struct {
 			Code, What string
 			Nodes      []string
 		}
 	}
 	tr.call(&status, tr.keeper().Name, n, "status")
-	for _, p := range slices.Concat(status.Warnings, status.Advice) {
+	for _, p := range status.Warnings {
 		if len(p.Nodes) > 0 && !slices.Contains(p.Nodes, n.Name) {
 			continue
 		}

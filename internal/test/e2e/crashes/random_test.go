@@ -1,14 +1,10 @@
 package crashes
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -64,7 +60,6 @@ func newTrial(t *testing.T, seed uint64) *trial {
 
 func (tr *trial) runSteps() {
 	defer tr.logLedgers()
-	tr.must(lab.Await(tr.Context(), tr.checkMembersSaved))
 	for _, next := range tr.listSteps() {
 		n := pick(tr, tr.nodes...)
 		tr.start(n, pick(tr, tr.nodes...)) // other agents stay down
@@ -81,23 +76,6 @@ func (tr *trial) runSteps() {
 		tr.checkRunCounts(n.Name)
 		tr.checkRunOrder(n.Name)
 	}
-}
-
-// checkMembersSaved returns an error until each agent has saved all hosts. After an earlier crash, a waiting command
-// would omit the unsaved hosts until they rejoin.
-func (tr *trial) checkMembersSaved(context.Context) error {
-	for _, n := range tr.nodes {
-		records, err := os.ReadFile(filepath.Join(tr.PathOf(n.Name), "state", "nodes"))
-		if err != nil {
-			return err
-		}
-		for _, other := range tr.nodes {
-			if !strings.Contains(string(records), other.Name) {
-				return fmt.Errorf("%s has not saved %s", n.Name, other.Name)
-			}
-		}
-	}
-	return nil
 }
 
 func (tr *trial) keeper() *lab.Node { return tr.nodes[0] }

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// shortLife is the lifetime of an event that the test lets expire. All other events outlive the test.
+// shortLife is the lifetime of an event that the test lets expire. All other events have the default lifetime.
 const shortLife = 2 * time.Second
 
 // request is an event or a value that the test sends.
@@ -40,7 +41,8 @@ type hostRecord struct {
 
 func (r *request) String() string { return fmt.Sprintf("%s %q (%s)", r.job, r.argument, r.id) }
 
-// newRequest records a request with an unused argument. The caller must send it before the next request.
+// newRequest records a request with an unused argument. Unless its order does not matter, the caller must
+// send it before the next request.
 func (tr *trial) newRequest(j job) *request {
 	tr.requestCounts[j]++
 	number := tr.requestCounts[j]
@@ -52,14 +54,20 @@ func (tr *trial) newRequest(j job) *request {
 	return r
 }
 
-// hasSuccessor reports whether the test has sent a later request for the job of r.
-func (tr *trial) hasSuccessor(r *request) bool { return r.number < tr.requestCounts[r.job] }
+// hasReplacingSuccessor reports whether the test has sent a later version or coalescing event for the job of r.
+func (tr *trial) hasReplacingSuccessor(r *request) bool {
+	return !r.job.hasSeparateArguments() && slices.ContainsFunc(tr.requests, func(later *request) bool {
+		return later.job == r.job && later.number > r.number && !later.isInvalid &&
+			(later.canCoalesce || r.job.takesVersion())
+	})
+}
 
 // reply holds the result of `event` or `set`.
 type reply struct {
 	EventID string `json:"event_id"`
 	ValueID string `json:"id"`
 	Hosts   []struct{ Node, State string }
+	Output  map[string]struct{ Stdout string } // by host
 
 	exitCode int
 	stderr   string
@@ -67,13 +75,15 @@ type reply struct {
 
 // send fires the event or sets the value of r through an agent.
 func (tr *trial) send(at *lab.Node, r *request, flags ...string) (result reply) {
-	life := time.Hour
-	if r.hasShortLife {
-		life = shortLife
-	}
-	command := []string{"event", fmt.Sprint("--ttl=", life), fmt.Sprint("--coalesce=", r.canCoalesce)}
-	if r.isValue {
+	command, life := []string{"event"}, rpcauth.DefaultEventLife
+	switch {
+	case r.isValue:
 		command = []string{"set"}
+	case r.canCoalesce:
+		command = append(command, "--coalesce")
+	case r.hasShortLife:
+		life = shortLife
+		command = append(command, fmt.Sprint("--ttl=", life))
 	}
 	command = slices.Concat(command, flags, []string{string(r.job)}, strings.Fields(r.argument))
 	begin := time.Now()

@@ -16,9 +16,9 @@ func (tr *trial) listSteps() []step {
 	steps := []step{
 		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
 		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed, tr.rotateAfterRestart,
-		tr.waitAfterReboot,
-		func(n *lab.Node) { tr.expireBacklog(n, addressJob) },
-		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, versionJob)) },
+		tr.waitAfterReboot, tr.fireAtAllAgents, tr.fireCoalescingBurst,
+		func(n *lab.Node) { tr.expireBacklog(n, folderJob) },
+		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, addressJob, versionJob)) },
 	}
 	for _, j := range listJobs() {
 		steps = append(steps,
@@ -150,13 +150,40 @@ func (tr *trial) fireInvalid(n *lab.Node) {
 	tr.sendAndCompare(n, r)
 }
 
-// disturbBurst fires several events without a wait, and causes a fault while they are delivered, queued or running.
+// disturbBurst fires several events without any flag, and causes a fault while they are delivered, queued or running.
 func (tr *trial) disturbBurst(n *lab.Node, j job) {
 	for range 3 {
+		tr.send(pick(tr, tr.listRunning()...), tr.newRequest(j))
+	}
+	tr.disturbSoon(n)
+}
+
+// fireCoalescingBurst is like disturbBurst, with the flag --coalesce.
+func (tr *trial) fireCoalescingBurst(n *lab.Node) {
+	j := pick(tr, handlerJob, plainJob, choiceJob, versionJob)
+	for range 3 {
 		r := tr.newRequest(j)
-		r.canCoalesce = pick(tr, false, true)
+		r.canCoalesce = true
 		tr.send(pick(tr, tr.listRunning()...), r)
 	}
+	tr.disturbSoon(n)
+}
+
+// fireAtAllAgents fires different payloads through all agents at the same time, so that some events arrive late.
+func (tr *trial) fireAtAllAgents(*lab.Node) {
+	senders := make(map[*request]*lab.Node)
+	for _, at := range slices.Repeat(tr.listRunning(), 4) {
+		senders[tr.newRequest(folderJob)] = at
+	}
+	var commands sync.WaitGroup
+	for r, at := range senders {
+		commands.Go(func() { tr.send(at, r) })
+	}
+	commands.Wait()
+}
+
+// disturbSoon kills, stops or reloads an agent.
+func (tr *trial) disturbSoon(n *lab.Node) {
 	time.Sleep(tr.pickDuration(maxRunTime)) // a random moment
 	pick(tr, tr.killAgent, tr.stop, tr.reload)(n)
 }

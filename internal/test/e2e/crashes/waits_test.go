@@ -2,7 +2,6 @@ package crashes
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
@@ -25,7 +24,7 @@ func (tr *trial) sendAndCompare(at *lab.Node, r *request) {
 				tr.Errorf("%v is done on %s, want its end in the ledger", r, h.Node)
 			}
 			if !r.isValue {
-				tr.checkOutput(h.Node, r, result.stderr)
+				tr.checkOutput(h.Node, r, result)
 			}
 		case "not run":
 			r.hosts[h.Node].isRuledOut = true
@@ -39,18 +38,10 @@ func (tr *trial) sendAndCompare(at *lab.Node, r *request) {
 }
 
 // checkOutput checks that `event --output` has printed all output of a finished run, or has marked it as incomplete.
-func (tr *trial) checkOutput(host string, r *request, stderr string) {
-	var got []string
-	for line := range strings.SplitSeq(stderr, "\n") {
-		if text, ok := strings.CutPrefix(line, host+" | "); ok {
-			got = append(got, text)
-		}
-	}
-	want := []string{"first:" + r.argument, "last:" + r.argument}
-	if regexp.MustCompile(host + ".*output may be incomplete").MatchString(stderr) { // the note has no JSON form
-		want = want[:min(len(got), len(want))]
-	}
-	if !slices.Equal(got, want) {
-		tr.Errorf("the output of %v on %s is %q, want %q:\n%s", r, host, got, want, stderr)
+func (tr *trial) checkOutput(host string, r *request, result reply) {
+	got, want := result.Output[host].Stdout, "first:"+r.argument+"\nlast:"+r.argument+"\n"
+	isMarked := regexp.MustCompile(host + ".*output may be incomplete").MatchString(result.stderr) // has no JSON form
+	if got != want && !(isMarked && strings.HasPrefix(want, got)) {
+		tr.Errorf("the output of %v on %s is %q, want %q:\n%s", r, host, got, want, result.stderr)
 	}
 }
