@@ -28,15 +28,19 @@ func (e *event) isLaterThan(other *event) bool {
 	return hasEnded && (other.origin == agent || slices.Contains(other.confirmed, agent.name))
 }
 
-// canReplace reports whether a host may skip the other event for e.
-func (e *event) canReplace(other *event) bool {
-	return e != other && e.name == "ship" && other.name == "ship" && !other.isLaterThan(e)
+// canReplaceOn reports whether a host may skip the other event for e, because both can belong to one burst there.
+func (e *event) canReplaceOn(h *host, other *event) bool {
+	if e == other || e.name != "ship" || other.name != "ship" || other.isLaterThan(e) {
+		return false
+	}
+	runs := h.runs[runKey{e.name, e.number}]
+	return len(runs) == 0 || runs[len(runs)-1].startedAt.After(other.firedAt)
 }
 
-// hasReplacement reports whether any fired event can replace e. That event may still wait for its run.
-func (w *world) hasReplacement(e *event) bool {
+// hasReplacement reports whether any fired event can replace e on a host. That event may still wait for its run.
+func (w *world) hasReplacement(h *host, e *event) bool {
 	for _, t := range w.tasks {
-		if t.event != nil && t.event.origin != nil && t.event.canReplace(e) {
+		if t.event != nil && t.event.origin != nil && t.event.canReplaceOn(h, e) {
 			return true
 		}
 	}
@@ -46,7 +50,6 @@ func (w *world) hasReplacement(e *event) bool {
 // isReplacedOn reports whether a host has started an event that can replace e.
 func (e *event) isReplacedOn(h *host) bool {
 	return slices.ContainsFunc(h.started, func(r *run) bool {
-		return r.program == "ship" && r.startedAt.After(e.firedAt.Add(-2*maxSkew)) &&
-			h.world.tasks[r.input].event.canReplace(e)
+		return r.program == "ship" && h.world.tasks[r.input].event.canReplaceOn(h, e)
 	})
 }
