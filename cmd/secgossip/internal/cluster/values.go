@@ -35,14 +35,14 @@ func AskForOutput(
 	return asked.ByHost
 }
 
-// MayHaveOldValues reports whether the agent has just started, and has not yet compared its values with other hosts.
+// MayHaveOldValues reports whether the agent has not compared its values with a keeper since it started.
 func MayHaveOldValues(ctx context.Context, s *session.Session, name string) bool {
 	listed, _ := rpc.CallWithTimeout(ctx, s.Timeout, s.ListValues, &secgossipv1.ListValuesRequest{Name: name})
 	return listed.GetStarting() // false after an error, because the result only refines a message
 }
 
 // AwaitCurrentValue returns the value of a name. If the agent has just started, it first waits until the agent has
-// compared its values with other hosts, because a new host lacks the value and a returning host may have an old value.
+// compared its values with a keeper, because a new host lacks the value and a returning host may have an old value.
 func AwaitCurrentValue(
 	ctx context.Context, s *session.Session, name string, deadline time.Time,
 ) (*secgossipv1.Value, error) {
