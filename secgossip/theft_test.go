@@ -62,6 +62,11 @@ var shortThefts = map[string]string{
 	"a renewal copies no time and no role": "list on a; attacker signs l with s for a; attacker renews l at a; " +
 		"l is evicted by name at a",
 	"a plan names an early eviction": "l is evicted through s at h; list on h",
+	"a correction names an eviction": "l is evicted through s at h; list on h; l is evicted by key at a; a meets h; " +
+		"list on h",
+	"an eviction may arrive before its list": "list on a; operator evicts h at a; eviction 1 reaches b; a meets b; " +
+		"list on b",
+	"a retirement undoes no eviction": "t evicts s at a; t retires at a",
 }
 
 const (
@@ -184,6 +189,9 @@ func (w *theftWorld) checkSafety() string {
 	if slices.ContainsFunc(w.keys, func(key keyFact) bool { return key.isStolen && w.excludesAttacker(key.lists) }) {
 		return "invariant 3: the attacker has a gossip key that was made under the list"
 	}
+	if broken := w.checkReturns(); broken != "" {
+		return broken
+	}
 	return w.checkEndedKeys()
 }
 
@@ -300,6 +308,7 @@ type theftWorld struct {
 	*cluster
 	theftFacts
 	endedKeyFacts
+	applied  returnFacts
 	actors   [len(actorNames)]*actor
 	rootKeys []*keyring.SigningKey
 	operator *pki.Trust // holds all certificates and lists that the operator has signed
@@ -322,6 +331,7 @@ func (g gatedHost) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error
 // newTheftWorld starts the honest hosts. Then the attacker signs its nodes with the issuing key of S.
 func newTheftWorld(c *cluster) *theftWorld {
 	w := &theftWorld{cluster: c, rootKeys: []*keyring.SigningKey{c.root.Signer().(*keyring.SigningKey)}, operator: c.trust()}
+	w.applied = make(returnFacts)
 	c.net.SetLossRate(1)
 	for i, name := range actorNames {
 		a := &actor{id: 1 << i, name: pki.Name(name)}
