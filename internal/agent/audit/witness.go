@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // WitnessRecord returns the record with which a node stores the head of another node's log.
@@ -20,9 +21,9 @@ const witnessAction = "witness"
 // latest heads.
 const maxHeads = 256
 
-// ReadWitnessedHeads returns the latest heads of node that the witness records in dir contain, oldest first. It does
-// not verify the local chain.
-func ReadWitnessedHeads(dir, node string) ([]Head, error) {
+// ReadWitnessedHeads returns the latest heads of node that the witness records in dir contain, oldest first. It omits
+// the records from before since. It does not verify the local chain.
+func ReadWitnessedHeads(dir, node string, since time.Time) ([]Head, error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
 		return nil, err
@@ -39,7 +40,8 @@ func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 			if !bytes.Contains(line, marker) {
 				continue
 			}
-			if r, _, _, err := parseRecord(line); err == nil && r.Witness != nil && r.Actor == node {
+			r, _, _, err := parseRecord(line)
+			if err == nil && r.Witness != nil && r.Actor == node && !r.Time.Before(since) {
 				here = append(here, *r.Witness)
 			}
 		}
