@@ -19,6 +19,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// File is the name of the file of a Book, in the folder runner/ of a keeper.
+const File = "enrollments"
+
 // Enrollment describes a client or a node that a keeper has issued.
 type Enrollment struct {
 	Kind   pki.Kind        `cbor:"1,keyasint"`
