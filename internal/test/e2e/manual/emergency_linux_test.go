@@ -36,7 +36,16 @@ func TestGuidesForTheftsWorkFromTheLaptop(t *testing.T) {
 	h.awaitOnLaptop("3")
 	h.run(t, "docs/guides/stolen-keeper.md", nil)
 	h.awaitOnLaptop("2")
-	h.run(t, "docs/guides/root.md", nil)
+	const callWithBackup = "secgossip --home finder members"
+	h.run(t, "docs/guides/root.md", map[string]func(){
+		"After the loss of a backup": func() { // the home has the same files as a backup
+			h.onLaptop(0, "cp -Rp .config/secgossip finder && "+callWithBackup)
+		},
+		"Replace a lost root key": func() {
+			h.onLaptop(4, callWithBackup)
+			h.awaitOnLaptop("2")
+		},
+	})
 	h.onLaptop(0, "secgossip --home new-cluster members", "web-2 .*alive")
 }
 

@@ -9,6 +9,8 @@ func TestFiveGuidesAreOneStory(t *testing.T) {
 	h := newHostsWithSSH(t)
 	laptop := h["laptop"]
 	h["ci"] = laptop // a CI job needs only the program and its secret
+	names := addresses["web-1"] + " one.example.org\n" + addresses["web-2"] + " two.example.org\n"
+	laptop.Write("etc/hosts", "127.0.0.1 localhost machine\n"+names, 0o644)
 	for _, guide := range []string{"getting-started", "events", "keys", "people", "signers"} {
 		h.run(t, "docs/guides/"+guide+".md", nil)
 	}
