@@ -1,0 +1,113 @@
+package defences
+
+// lockoutRemovals are the removals for commands that report a lockout, and for the steps after it.
+var lockoutRemovals = []removal{
+	{
+		id: "K27", effect: "only an evicted keeper needs a decision",
+		file: "secgossip/internal/recovery/cancelled.go", test: "TestRandomThefts/a_plan_names_an_early_eviction",
+		testDir: "secgossip",
+		old:     "p.noteUndecided(n)",
+		new:     "if n.isKeeper() { p.noteUndecided(n) }",
+	},
+	{
+		id: "K27", effect: "a plan ignores an eviction that has arrived before its list",
+		file: "secgossip/internal/firstseen/store.go", test: "TestRandomThefts/an_eviction_may_arrive_before_its_list",
+		testDir: "secgossip",
+		old:     "known.Mark != revocation.Mark",
+		new:     "false",
+	},
+	{
+		id: "K27", effect: "a list cancels the evictions of client keys",
+		file: "secgossip/internal/recovery/recovery.go", test: "TestTrustListsRepeatOnlyTheEvictionsOfClientKeys",
+		testDir: "secgossip",
+		old:     "p.repeatClientEvictions()",
+		new:     "",
+	},
+	{
+		id: "K17", effect: "the root key does not repeat the revocations of a retired keeper",
+		file: "secgossip/revoke_with_root_key.go", test: "TestRandomThefts/a_retirement_undoes_no_eviction",
+		old: "all = append(all, revocation.Revocation)",
+		new: "",
+	},
+	{
+		id: "K17", effect: "an agent accepts a retirement that cancels a revocation",
+		file: "secgossip/revoke_with_root_key.go", test: "TestRootEvictionOfAKeeperCancelsNoRevocation",
+		old: "slices.ContainsFunc(lockouts, r.IsSignerRevokedBy)",
+		new: "false",
+	},
+	{
+		id: "K15", effect: "the eviction of a mistyped name succeeds",
+		file: "cmd/secgossip/internal/command/evictcmd/result.go", test: "TestScripts/evict_records",
+		testDir: "cmd/secgossip",
+		old:     "view.IsUnknown && c.verb() == secgossip.VerbEvict",
+		new:     "false",
+	},
+	{
+		id: "K20", effect: "an eviction succeeds although invited identities remain",
+		file: "cmd/secgossip/internal/command/evictcmd/result.go", test: "TestScripts/evict_left_open",
+		testDir: "cmd/secgossip",
+		old:     "len(view.Invitees) > 0",
+		new:     "false",
+	},
+	{
+		id: "K20", effect: "a silent host hides the failure of an eviction",
+		file: "cmd/secgossip/internal/command/evictcmd/result.go", test: "TestScripts/evict_left_open",
+		testDir: "cmd/secgossip",
+		old:     "len(failures) == 0",
+		new:     "len(silences) > 0",
+	},
+	{
+		id: "K15", effect: "the client on a host outlasts the eviction of that host",
+		file: "internal/agent/service/evict_request.go", test: "TestScripts/evict_left_open",
+		testDir: "cmd/secgossip",
+		old:     "r.isClient && !r.isProtected",
+		new:     "r.isClient && !r.isNode",
+	},
+	{
+		id: "K20", effect: "a restored keeper has lost the inviters",
+		file: "internal/identity/homedir/backup.go", test: "TestBackupHoldsWhatIsInTheStateDirectory",
+		old: "filepath.Join(dir.Runner(), enrollments.File)",
+		new: "filepath.Join(dir.State(), enrollments.File)",
+	},
+	{
+		id: "K26", effect: "a correction does not list the values from before the theft",
+		file: "secgossip/internal/recovery/values.go", test: "TestCorrectionListsTheValuesThatAreStillMissing",
+		testDir: "secgossip",
+		old:     "p.IsCorrection && v.EndedBy == mark",
+		new:     "false",
+	},
+	{
+		id: "K07", effect: "streams may use all connections",
+		file: "internal/rpc/quota.go", test: "TestStreamsOfManyClientsLeaveRoomForACall",
+		old: "q.countStreamingLocked() >= maxStreaming",
+		new: "false",
+	},
+	{
+		id: "C16", effect: "a witness reports the heads of a previous host",
+		file: "internal/agent/audit/witness.go", test: "TestWitnessOmitsHeadsOfAPreviousHost",
+		testDir: "internal/agent/netprocess",
+		old:     "!r.Time.Before(since)",
+		new:     "true",
+	},
+	{
+		id: "K21", effect: "an invitation for a client without a grant admits hosts",
+		file: "cmd/secgossip/internal/command/setupcmd/invite.go", test: "TestScripts/invite_again",
+		testDir: "cmd/secgossip",
+		old:     "case hasClientWord:",
+		new:     "case false:",
+	},
+	{
+		id: "K18", effect: "the token in a lost backup outlasts its eviction",
+		file: "rpcauth/token.go", test: "TestScripts/backup_lost",
+		testDir: "cmd/secgossip",
+		old:     "Token: TokenName(hex.EncodeToString(id[:])),",
+		new:     "",
+	},
+	{
+		id: "K16", effect: "the eviction of a keeper does not name its CI secrets",
+		file: "internal/agent/service/access.go", test: "TestScripts/evicted_keeper_secrets",
+		testDir: "cmd/secgossip",
+		old:     "evictedIssuers[verified[enrollment.Key].FirstSigner]",
+		new:     `""`,
+	},
+}
