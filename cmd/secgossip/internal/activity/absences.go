@@ -9,7 +9,7 @@ import (
 // Presence records that a host entered a state at a given time.
 type Presence struct {
 	Node  string
-	State State // Done if the host is live; otherwise Failed, Stopped, Evicted or Gone
+	State State // Done if the host is live; otherwise Failed, Stopped, Evicted, Gone or Unknown
 	Time  time.Time
 
 	IsKnown    bool // the host was a member before, so its join is only a return
@@ -56,16 +56,19 @@ func ListAbsences(past, present []Presence) (changes []Change) {
 	states := make(map[string]State)
 	for _, p := range present {
 		states[p.Node] = p.State
+		if p.State == Unknown {
+			continue // neither a return nor a new absence
+		}
 		i, isAbsent := open[p.Node]
 		if isAbsent && p.State == Evicted {
 			p.Time = changes[i].Time // an eviction does not set the time of a member
 		}
-		if isAbsent || p.State != Done && !p.Time.IsZero() {
+		if isAbsent || (p.State != Done && !p.Time.IsZero()) {
 			add(p)
 		}
 	}
 	for node, i := range open {
-		if changes[i].State != Evicted {
+		if changes[i].State != Evicted && states[node] != Unknown {
 			changes[i].State = cmp.Or(states[node], Gone)
 		}
 	}

@@ -28,7 +28,8 @@ func SuggestRollback(name, text string, eventHosts []string) []problem.Fix {
 	if len(eventHosts) == 0 {
 		return hints
 	}
-	event := term.CommandWithText(text, "event", "--wait=done", "--node", shell.Quote(strings.Join(eventHosts, ",")), name)
+	nodes := shell.Quote(strings.Join(eventHosts, ","))
+	event := term.CommandWithText(text, "event", "--wait=done", "--node", nodes, name)
 	return append(hints, problem.Do("there is no set:{} handler on {}. To roll back there too, run {}",
 		name, term.JoinHosts(eventHosts), problem.Here(event)))
 }

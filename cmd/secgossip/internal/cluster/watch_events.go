@@ -79,7 +79,7 @@ func (s *Snapshot) addRecords(records []*secgossipv1.EventRecord, isHistory bool
 func (s Snapshot) findKnownMembers(joined []Member) map[string]bool {
 	isKnown := make(map[string]bool)
 	for _, m := range joined {
-		isKnown[m.Name] = slices.ContainsFunc(s.Members, func(listed WatchedMember) bool { return listed.Name == m.Name })
+		isKnown[m.Name] = slices.ContainsFunc(s.Members, func(old WatchedMember) bool { return old.Name == m.Name })
 	}
 	return isKnown
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -23,14 +24,16 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		return ctx.Err()
 	}
 	w.updateView(func(view *Snapshot) {
-		if err != nil || (view.Health.Node != "" && view.Health.Node != health.Node) {
-			w.closeStreams()
-		}
-		view.Problem = ""
 		if err != nil {
+			w.closeStreams()
 			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
 			return
 		}
+		if view.Health.Node != "" && view.Health.Node != health.Node { // the client has switched to another agent
+			w.closeStreams()
+			view.WarningLines, view.WarningsNote = nil, cmp.Or(view.WarningsNote, askingAgent)
+		}
+		view.Problem = ""
 		view.SeenAt, view.Health, view.Members = time.Now(), health,
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
@@ -50,8 +53,8 @@ func readGrantedHealth(
 	case !canReadMembers && canReadKeys:
 		keys, err := rpc.CallWithTimeout(ctx, s.Timeout, s.ListKeys, new(secgossipv1.ListKeysRequest))
 		return Health{Node: keys.GetNode(), Keys: KeysStatusOf(keys, time.Now())}, nil, err
-	case !canReadMembers:
-		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.FetchTrust, new(secgossipv1.FetchTrustRequest)) // needs no grant
+	case !canReadMembers: // FetchTrust requires no grant
+		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.FetchTrust, new(secgossipv1.FetchTrustRequest))
 		return Health{}, nil, err
 	}
 	return readHealth(ctx, s, canReadKeys)

@@ -45,9 +45,11 @@ func nameMissingGrants(c *console) {
 	c.load(View{
 		Cluster: "hidden", SeenAt: time.Now(),
 		HostsNote: "needs members:read", Key: Key{Note: "needs keys:read"}, ChangesNote: "needs monitor",
+		ValuesNote: "values need monitor",
 	}, 1280)
 	c.awaitText("h1", "Cluster health is unknown")
 	c.awaitText(".members", "members:read")
 	c.awaitText(".key", "keys:read")
 	c.awaitText(".recent", "monitor")
+	c.awaitText(".releases", "Values need monitor")
 }

@@ -3,7 +3,7 @@
 import {changeView, changesView} from './changes.js';
 import {clusterView, logView} from './cluster.js';
 import {h, update} from './dom.js';
-import {formatAge, second} from './format.js';
+import {formatClock, second} from './format.js';
 import {listProblems} from './health.js';
 import {hostView, hostsView} from './hosts.js';
 import {overview} from './overview.js';
@@ -66,7 +66,7 @@ function show() {
     note(doubt) || empty('This agent has no record of that item. ', h('a', {href: addressOf()}, 'Go to the overview')),
   ];
   update(main, [
-    reason && empty(`This is the last known state. The agent last answered ${formatAge(view.seen)}.`),
+    reason && empty(`This is the last known state. The agent last answered at ${formatClock(view.seen)}.`),
     h('div.view', {key: [path, item].join()}, content),
   ]);
   const name = main.querySelector('h1')?.textContent;

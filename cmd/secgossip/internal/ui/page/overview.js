@@ -47,6 +47,8 @@ function eventsCard(view) {
 }
 
 function releaseCards(view) {
+  const doubt = note(view.values_note);
+  if (!view.values.length) return doubt && card('releases', 'Releases', null, doubt);
   const changesOf = name => view.changes.filter(c => c.kind === 'value' && c.name === name);
   // Values with work left come first, then the values that have changed last.
   const lastChange = value => Date.parse(changesOf(value.name)[0]?.time) || 0;
@@ -63,7 +65,7 @@ function releaseCards(view) {
       'Releases',
       seeAll('values', values.length > maxValues ? `All ${values.length} values` : 'All values'),
       values.slice(0, maxValues).map(showValue),
-      note(view.values_note),
+      doubt,
     ),
     timelineCard(view, {name, since}),
   ];
@@ -72,6 +74,6 @@ function releaseCards(view) {
 export const overview = view => [
   healthCard(view),
   h('div.columns.even', h('div.stack', hostsCard(view), keyCard(view)), eventsCard(view)),
-  view.values.length > 0 && releaseCards(view),
+  releaseCards(view),
   adviceCard(view),
 ];

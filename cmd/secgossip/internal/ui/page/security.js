@@ -27,5 +27,6 @@ export function securityView(view) {
   const isCurrent = answer => answer.trigger === view.key.epoch;
   const answer = read('security', view.key.epoch, answer => (isCurrent(answer) ? pause : 0));
   const tables = isCurrent(answer) && !answer.error && answer.items;
-  return [heading('Security'), keyCard(view), tables ? tables.map(tableCard) : note(answer.error || 'asking the agent …')];
+  const content = tables ? tables.map(tableCard) : note(answer.error || 'asking the agent …');
+  return [heading('Security'), keyCard(view), content];
 }

@@ -15,7 +15,8 @@ const stallTime = 8 * second,
   callTime = 60 * second,
   maxAnswers = 32;
 
-export const silence = 'secgossip ui is not answering. If it has exited, start it again and open the URL that it prints';
+export const silence =
+  'the console is not answering. If secgossip ui has exited, start it again and open the URL that it prints';
 
 // call returns the JSON answer for a path. It throws an error with the reason, and calls onStall if the answer is late.
 export async function call(path, {onStall, ...options} = {}) {
