@@ -23,9 +23,7 @@ func (format HintFormat) WithoutClient() HintFormat {
 	return func(fix problem.Fix) string {
 		var marked problem.Fix
 		for _, part := range fix {
-			line, isOwn := strings.CutPrefix(part.Text, "secgossip ")
-			command := session.FindCommand(strings.Fields(line))
-			if part.IsCommand && isOwn && command.CanFailOver && !command.CanUseSocket {
+			if part.IsCommand && needsClient(strings.Fields(part.Text)) {
 				marked = append(marked, problem.Do("{} (on a machine with a client, because this host has none)",
 					problem.OnOther(part.Text))...)
 			} else {
@@ -34,6 +32,15 @@ func (format HintFormat) WithoutClient() HintFormat {
 		}
 		return format(marked)
 	}
+}
+
+// needsClient reports whether a command line calls an agent, and cannot use the host's socket.
+func needsClient(words []string) bool {
+	if len(words) == 0 || words[0] != "secgossip" {
+		return false
+	}
+	command := session.FindCommand(words[1:])
+	return command.CanFailOver && !command.CanUseSocket
 }
 
 func buildCommands(format HintFormat) ui.Commands {
