@@ -58,12 +58,16 @@ func (h hosts) setUpDeploys(t *testing.T, targets ...string) {
 	h.runDeployGuide(t, targets, "A service for a trial", "Set up each host")
 }
 
-// expectRelease checks that the trial service answers with the files of a release on the targets.
+// expectRelease checks that the trial service answers on the targets, runs a release, and shows no repository.
 func (h hosts) expectRelease(t *testing.T, release string, targets ...string) {
 	t.Helper()
 	for _, name := range targets {
-		if got := h[name].MustRun("curl", "-fsS", "localhost:8080/serve"); !strings.HasSuffix(got, "# "+release) {
-			t.Errorf("%s serves %q, want the release %s", name, got, release)
+		if listing := h[name].MustRun("curl", "-fsS", "localhost:8080"); strings.Contains(listing, ".git") {
+			t.Errorf("%s serves %q, want no repository", name, listing)
+		}
+		got := h[name].MustRun("sh", "-c", "cat /proc/$(systemctl show --value -p MainPID app)/cwd/serve")
+		if !strings.HasSuffix(got, "# "+release) {
+			t.Errorf("%s runs %q, want the release %s", name, got, release)
 		}
 	}
 }
