@@ -1,6 +1,7 @@
 package crashes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,9 @@ func (tr *trial) awaitOutcome(r *request) {
 			if err := tr.judgeOutcome(tr.nodes[i], r); err != nil {
 				return fmt.Errorf("%v has the outcome %+v: %w", r, o, err)
 			}
-			if o.Failures+o.Dropped+o.Missed > 0 {
+			if isInterrupted := o.Missed > 0 && o.Runs > 0 && o.Failures == 0; isInterrupted {
+				wantCode = cmp.Or(wantCode, 5)
+			} else if o.Failures+o.Dropped+o.Missed > 0 {
 				wantCode = 1
 			}
 		}

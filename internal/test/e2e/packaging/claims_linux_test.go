@@ -55,7 +55,7 @@ func (e *eventLoad) check() {
 	for _, event := range e.unchecked {
 		var outcome hostResult
 		e.await(func() error {
-			result, err := e.call("handlers outcome " + event.id) // exits with 1 after an interruption
+			result, err := e.call("handlers outcome " + event.id) // exits with 5 after an interruption
 			outcome = result.findGuest()
 			if outcome.Runs == 0 || outcome.Waiting > 0 {
 				return fmt.Errorf("%s %v has the outcome %+v, expected a run: %v", e.job, event, outcome, err)
