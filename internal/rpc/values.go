@@ -1,4 +1,4 @@
-package await
+package rpc
 
 import (
 	"context"
@@ -16,9 +16,9 @@ const (
 	comparisonPollInterval = 100 * time.Millisecond
 )
 
-// ComparedValues calls list until the agent has compared its values with a keeper, and returns the last result. It
+// AwaitComparedValues calls list until the agent has compared its values with a keeper, and returns the last result. It
 // waits for at most comparisonWait, and at most half of the time until the deadline of ctx.
-func ComparedValues(
+func AwaitComparedValues(
 	ctx context.Context, list func() (*secgossipv1.ListValuesResponse, error),
 ) (*secgossipv1.ListValuesResponse, error) {
 	limit := comparisonWait
