@@ -66,6 +66,8 @@ var shortThefts = map[string]string{
 		"list on h",
 	"an eviction may arrive before its list": "list on a; operator evicts h at a; eviction 1 reaches b; a meets b; " +
 		"list on b",
+	"a forged list ends with its root key": "list on b; a meets b; operator evicts h at a; new root key on b; " +
+		"list of the old root key to a",
 	"a retirement undoes no eviction": "t evicts s at a; t retires at a",
 }
 
