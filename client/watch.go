@@ -81,8 +81,13 @@ func (c *Client) readStream(
 ) error {
 	request := &secgossipv1.StreamEventsRequest{Filters: filters}
 	// The agent cannot read such a request, so its error would not show that a filter is invalid.
-	if encoded, err := proto.Marshal(request); err != nil || len(encoded) > rpc.MaxRequest {
-		return connect.NewError(connect.CodeInvalidArgument, "a filter is too long or is not valid UTF-8")
+	encoded, err := proto.Marshal(request)
+	if err != nil {
+		return connect.NewError(connect.CodeInvalidArgument, "a filter is not valid UTF-8")
+	}
+	if len(encoded) > rpc.MaxRequest {
+		return connect.Errorf(connect.CodeInvalidArgument,
+			"the filters are too long; the limit for a request is %d bytes", rpc.MaxRequest)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -87,6 +87,9 @@ func TestWatchEventsEndsForAnInvalidFilterAndForClose(t *testing.T) {
 			t.Errorf("%.20q: got %v, want one invalid_argument", filter, got)
 		}
 	}
+	if got := watch(strings.Repeat("x", 100<<10)); len(got) != 1 || !strings.Contains(got[0].Error(), "is 65536 bytes") {
+		t.Errorf("a long filter: got %v, want one error with the limit", got)
+	}
 	agent.Close()
 	if got := watch("user"); len(got) != 1 || !errors.Is(got[0], client.ErrClosed) {
 		t.Errorf("after Close: got %v, want one ErrClosed", got)

@@ -3,6 +3,7 @@ package keyring
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"testing"
 
@@ -42,6 +43,20 @@ func TestArchivesOpenWithAge(t *testing.T) {
 	for _, size := range []int{0, MaxArchive + 1} {
 		if _, err := l.SealArchive(make([]byte, size)); !errors.Is(err, ErrSize) {
 			t.Errorf("%d bytes: got %v", size, err)
+		}
+	}
+}
+
+func TestOversizedFilesAreRefusedWithTheirLimit(t *testing.T) {
+	l := newTestPassphrase(t, "correct horse")
+	_, archiveErr := l.OpenArchive(bytes.NewReader(make([]byte, MaxArchive+2<<20)))
+	_, fileErr := l.Open(bytes.NewReader(make([]byte, maxFileSize+1)))
+	for want, err := range map[string]error{
+		"too large: the limit is 64 MiB":                             archiveErr,
+		fmt.Sprintf("too large: the limit is %d bytes", maxFileSize): fileErr,
+	} {
+		if !errors.Is(err, ErrTooLarge) || err.Error() != want {
+			t.Errorf("got %v, want ErrTooLarge as %q", err, want)
 		}
 	}
 }

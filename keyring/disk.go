@@ -122,7 +122,7 @@ func readSealed(path string, check fileCheck) ([]byte, error) {
 		return nil, withPath(path, err)
 	}
 	if len(raw) > maxFileSize { // the file has grown since it was opened
-		return nil, fmt.Errorf("%q: %w", path, ErrTooLarge)
+		return nil, fmt.Errorf("%q: %w: the limit is %d bytes", path, ErrTooLarge, maxFileSize)
 	}
 	return raw, nil
 }

@@ -243,8 +243,9 @@ func TestFileOfNoSizeIsReadUpToTheLimit(t *testing.T) {
 	if !inChild(t) {
 		return
 	}
-	if _, err := readSealedFile("/proc/self/environ"); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("got %v, want %v", err, ErrTooLarge)
+	_, err := readSealedFile("/proc/self/environ")
+	if limit := fmt.Sprint("the limit is ", maxFileSize); !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), limit) {
+		t.Errorf("got %v, want %v and %q", err, ErrTooLarge, limit)
 	}
 }
 

@@ -349,9 +349,35 @@ func TestTooLongARequestIsRefused(t *testing.T) {
 	a := startAgent(t)
 	client := a.client(t, "ops", "admin")
 	_, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, maxLargeRequestSize)})
-	wantCode(t, "a few bytes more", err, connect.CodeResourceExhausted)
+	wantCode(t, "a few bytes more", err, connect.CodeInvalidArgument)
+	if want := "the request is too large; the limit is 1406293 bytes"; err == nil || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
 	if _, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, maxLargeRequestSize-16)}); err != nil {
 		t.Errorf("just below: %v", err)
+	}
+}
+
+// The code resource_exhausted would invite a retry, which can never succeed.
+func TestOversizedRequestIsInvalidInEveryProtocol(t *testing.T) {
+	a := startAgent(t)
+	config, token := a.credentials(t, "ops", "admin")
+	config.NextProtos = []string{"h2"}
+	for name, option := range map[string]connecthttp.Option{
+		"connect": connecthttp.WithSendCodec("proto"), "json": connecthttp.WithSendCodec("json"),
+		"grpc": connecthttp.WithGRPC(), "grpc-web": connecthttp.WithGRPCWeb(),
+	} {
+		transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
+		ctx, call := connect.NewClientContext(t.Context())
+		call.RequestHeader().Set("Authorization", "Bearer "+token)
+		client := secgossipv1connect.NewAgentServiceClient(connect.NewClient(
+			connecthttp.NewTransport(&http.Client{Transport: transport}, "https://"+a.addr, option)))
+		_, err := client.ListMembers(ctx, &secgossipv1.ListMembersRequest{Name: strings.Repeat("x", MaxRequest)})
+		wantCode(t, name, err, connect.CodeInvalidArgument)
+		if want := "the request is too large; the limit is 65536 bytes"; err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", name, err, want)
+		}
+		transport.CloseIdleConnections()
 	}
 }
 

@@ -55,7 +55,8 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), onRecord func(Q
 	}
 	for name, expression := range q.FilterTags {
 		if len(expression) > rpcauth.MaxTagExpr { // a request can have a megabyte, which is too expensive to parse
-			return fmt.Errorf("filter for tag %.64q: an expression of %d bytes is too long", name, len(expression))
+			return fmt.Errorf("filter for tag %.64q: an expression of %d bytes is too long; the limit is %d",
+				name, len(expression), rpcauth.MaxTagExpr)
 		}
 		if _, err := syntax.Parse(expression, syntax.Perl); err != nil {
 			return fmt.Errorf("%w: %w", ErrExpression, err)

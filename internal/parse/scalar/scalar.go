@@ -61,7 +61,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		}
 		term, err := time.ParseDuration(part[1] + unit.unit)
 		if err != nil || term > (math.MaxInt64-sum)/time.Duration(unit.count) {
-			return 0, fmt.Errorf("%.64q: the duration is too long", text)
+			return 0, fmt.Errorf("%.64q: the duration is too long; the limit is 292 years", text)
 		}
 		sum += term * time.Duration(unit.count)
 		rest = rest[len(part[0]):]

@@ -23,7 +23,7 @@ func TestTimesAreReadAsPeopleTypeThem(t *testing.T) {
 	}
 	for text, says := range map[string]string{
 		"": "expected a duration", "30": "expected a duration with a unit", "off": "expected a duration", "5M": `"M" is not a unit`, "1y": `"y" is not a unit`, "1,5h": "expected a duration",
-		"1 month": `"month" is not a unit`, "5m30": "expected a duration", "200000w": "too long", "100000w 100000w": "too long", "PT30S": "expected a duration",
+		"1 month": `"month" is not a unit`, "5m30": "expected a duration", "200000w": "too long; the limit is 292 years", "100000w 100000w": "too long", "PT30S": "expected a duration",
 		strings.Repeat("9", 400) + "d": "too long", "00:05:00": "expected a duration", "3d-1h": "expected a duration",
 	} {
 		if got, err := ParseDuration(text); err == nil || !strings.Contains(err.Error(), says) {
