@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -22,6 +23,13 @@ func TestFiveGuidesAreOneStory(t *testing.T) {
 	}
 	if log := h["web-1"].MustRun("secgossip", "audit", "show", "--by", "rotor"); !strings.Contains(log, "gossip key") {
 		t.Errorf("got the records %q, want a rotation by the cron job", log)
+	}
+}
+
+func TestReadmeInstallsLikeTheGuide(t *testing.T) {
+	block := regexp.MustCompile("(?s)```sh\n.*?```").FindString(readPage(t, "docs/guides/install.md"))
+	if block == "" || !strings.Contains(readPage(t, "README.md"), block) {
+		t.Errorf("got a README without the first commands of install.md, want them:\n%s", block)
 	}
 }
 
