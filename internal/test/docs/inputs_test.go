@@ -14,7 +14,7 @@ import (
 
 func TestAuditListsEachInputFromOtherNodes(t *testing.T) {
 	t.Chdir(manualFolder)
-	const page = "internals/inputs.md"
+	const page = "internals/audit.md"
 	for heading, inCode := range map[string][]string{
 		"### Packet types":     listWireTypes(t, "Packet"),
 		"### Frames":           listWireTypes(t, "Frame"),
@@ -22,8 +22,8 @@ func TestAuditListsEachInputFromOtherNodes(t *testing.T) {
 	} {
 		compare(t, heading, firstColumn(t, page, heading), inCode)
 		for _, row := range pages.Rows(t, page, heading) {
-			if len(row) != 4 || slices.Contains(row, "") {
-				t.Fatalf("got the row %q, want a type, a handler, a sender and a limit", row)
+			if len(row) != 2 || slices.Contains(row, "") {
+				t.Fatalf("got the row %q, want a type and a handler", row)
 			}
 			for file := range strings.SplitSeq(row[1], ", ") {
 				if !path.IsAbs(file) {
