@@ -33,7 +33,7 @@ type eventAgent struct {
 }
 
 func (*eventAgent) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
-	return &secgossipv1.PrepareEventResponse{Together: true}, nil
+	return new(secgossipv1.PrepareEventResponse), nil
 }
 
 func (a *eventAgent) accept(raw []byte) {
