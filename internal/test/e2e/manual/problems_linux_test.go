@@ -91,7 +91,7 @@ echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl res
 	shows("web-1", status, `no answer from web-2\.`)
 	run(h["web-2"], `cp config.yaml /etc/secgossip && systemctl restart secgossip`)
 	shows("web-1", status, `web-2, web-3: .*deploy`)
-	deploy()
+	run(h["web-1"], "secgossip event --wait=done deploy v3") // only the missed payload clears the warning
 	shows("web-1", status, isWell)
 }
 
