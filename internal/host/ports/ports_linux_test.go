@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -46,6 +47,28 @@ func TestProgramThatListensIsNamed(t *testing.T) {
 	for _, address := range []string{"", "127.0.0.1", "localhost:1"} {
 		if got := Program(address); got != "" {
 			t.Errorf("%q is taken by %s", address, got)
+		}
+	}
+}
+
+func TestListenerIsFoundInAProcessOrItsChildren(t *testing.T) {
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	child := exec.CommandContext(t.Context(), "sleep", "600") // does not inherit the listener
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = child.Wait() })
+	cases := map[int]bool{os.Getpid(): true, child.Process.Pid: false}
+	if _, err := os.Stat("/proc/thread-self/children"); err == nil {
+		cases[os.Getppid()] = true
+	}
+	for pid, want := range cases {
+		if got := IsListening(strconv.Itoa(pid), listener.Addr().String()); got != want {
+			t.Errorf("got %t for process %d, want %t; the listener is in process %d", got, pid, want, os.Getpid())
 		}
 	}
 }
