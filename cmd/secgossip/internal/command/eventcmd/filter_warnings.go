@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
@@ -49,20 +50,41 @@ func WarnOfUnmatched(e *cli.Env, members []*secgossipv1.Member, names []string, 
 func warnOfNoTarget(
 	ctx context.Context, s *session.Session, e *cli.Env, nodes []string, tags []rpcauth.TagFilter,
 ) (hasOnlyUnknownNames bool) {
+	return prepareNoTargetWarning(ctx, s, e, nodes, tags)()
+}
+
+// prepareNoTargetWarning returns a function that works like warnOfNoTarget. It fetches the members in the background,
+// which saves a round trip. Closing the session ends that call.
+func prepareNoTargetWarning(
+	ctx context.Context, s *session.Session, e *cli.Env, nodes []string, tags []rpcauth.TagFilter,
+) (warn func() (hasOnlyUnknownNames bool)) {
 	if len(nodes)+len(tags) == 0 || !s.IsGranted(rpcauth.MembersRead) {
-		return false
+		return func() bool { return false }
 	}
-	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
-	if err != nil {
-		return false // the event or query was sent anyway
+	var answer *secgossipv1.ListMembersResponse
+	var err error
+	var fetch sync.WaitGroup
+	fetch.Go(func() { answer, err = s.ListMembers(ctx, new(secgossipv1.ListMembersRequest)) })
+	return func() bool {
+		fetch.Wait()
+		if err != nil {
+			return false // the event or query was sent anyway
+		}
+		return warnOfFilters(e, answer.GetMembers(), nodes, tags)
 	}
+}
+
+// warnOfFilters implements warnOfNoTarget for a list of the members.
+func warnOfFilters(
+	e *cli.Env, members []*secgossipv1.Member, nodes []string, tags []rpcauth.TagFilter,
+) (hasOnlyUnknownNames bool) {
 	expressions := make(map[string]*regexp.Regexp)
 	for _, filter := range tags {
 		if compiled, err := rpcauth.WholeMatch("--tag", filter.Expr); err == nil {
 			expressions[filter.Tag] = compiled
 		}
 	}
-	WarnOfUnmatched(e, answer.GetMembers(), nodes, expressions)
+	WarnOfUnmatched(e, members, nodes, expressions)
 	isNamed := func(m *secgossipv1.Member) bool { return slices.Contains(nodes, m.GetName()) }
-	return len(nodes) > 0 && !slices.ContainsFunc(answer.GetMembers(), isNamed)
+	return len(nodes) > 0 && !slices.ContainsFunc(members, isNamed)
 }
