@@ -29,20 +29,15 @@ func monotonicTime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// BenchmarkRun compares a confined run, including a synced journal, with a plain exec of the same program. It
+// BenchmarkRun compares a confined run, including its synced record, with a plain exec of the same program. It
 // alternates between them, so that both see the same load. It reports the median times from dispatch to the
 // program's start ("first") and to the end of cleanup ("over").
 func BenchmarkRun(b *testing.B) {
 	program := filepath.Join(folder(b), stampProgram)
 	write(b, program, read(b, "/proc/self/exe"), 0o755)
 	results := make(chan Result, 1)
-	journal, err := os.Create(filepath.Join(b.TempDir(), "journal"))
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer journal.Close()
-	r := launch(b, Config{
-		Specs: []Spec{everyEvent(program)}, Journal: &syncingJournal{journal}, Private: []string{folder(b)},
+	r := newDisk(b).launch(b, Config{
+		Specs: []Spec{everyEvent(program)}, Private: []string{folder(b)},
 		OnResult: func(r Result) { results <- r },
 	})
 	var bareFirst, bareOver, first, over []time.Duration
@@ -63,7 +58,7 @@ func BenchmarkRun(b *testing.B) {
 		bareFirst = append(bareFirst, began(string(out), start))
 
 		start = monotonicTime()
-		r.Dispatch(Event{Kind: KindUser, Name: "x", EventID: strconv.Itoa(len(first))})
+		deliverRecorded(r, Event{Kind: KindUser, Name: "x", EventID: strconv.Itoa(len(first))})
 		result := receive(b, results)
 		if !result.Done() {
 			b.Fatal(result.ExitCode, result.Err, result.Stderr)
@@ -81,15 +76,4 @@ func BenchmarkRun(b *testing.B) {
 	b.ReportMetric(median(bareOver), "bare-over-ms")
 	b.ReportMetric(median(over), "over-ms")
 	b.ReportMetric(median(over)-median(bareOver), "more-over-ms")
-}
-
-// syncingJournal writes and syncs each key, like the agent's journal.
-type syncingJournal struct{ file *os.File }
-
-// Accept implements Journal.
-func (j *syncingJournal) Accept(key [16]byte, _, _ time.Time) (bool, error) {
-	if _, err := j.file.Write(key[:]); err != nil {
-		return false, err
-	}
-	return true, j.file.Sync()
 }

@@ -75,9 +75,6 @@ func launch(t testing.TB, config Config) *Runner {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closeRunner(t, r) })
-	if err := r.Repeat(); err != nil {
-		t.Fatal(err)
-	}
 	return r
 }
 

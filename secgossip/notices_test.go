@@ -131,11 +131,10 @@ func TestEventThatExpiresInTheQueueIsMissed(t *testing.T) {
 		if got := a.node.events.MissedEvents(); len(got) != 1 || got[0].Name != "second" || len(missed) != 1 {
 			t.Errorf("missed events %v, and reported %v; want the second", got, missed)
 		}
-		clear(missed)
 		a.stop()
 		a.start()
-		if len(missed) != 1 {
-			t.Errorf("after a restart the node has reported %v, want the second event", missed)
+		if got := a.node.events.MissedEvents(); len(got) != 1 || got[0].Name != "second" {
+			t.Errorf("after a restart: got the missed events %v, want the second", got)
 		}
 	})
 }

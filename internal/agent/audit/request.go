@@ -37,3 +37,12 @@ func (r Request) Record() Record {
 	}
 	return record
 }
+
+// RequestKey identifies a request by the token of its client and its id, both in hexadecimal digits.
+type RequestKey [64]byte
+
+// RequestKey returns the key of the request that a result of Request.Record describes.
+func (r Record) RequestKey() (key RequestKey) {
+	copy(key[:], r.Token+r.Detail) // the detail begins with the id
+	return key
+}

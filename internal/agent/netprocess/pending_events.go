@@ -4,12 +4,11 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // pendingEvents maps the message number of each event that was sent to the runner to the event's keys. An
-// entry is removed when the handlers of the event have begun.
+// entry is removed when the runner releases the event.
 type pendingEvents struct {
 	mu             sync.Mutex
 	latestNumber   uint64
@@ -23,10 +22,16 @@ func (p *pendingEvents) addEvent(e secgossip.Event) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.latestNumber++
-	for _, single := range e.Each() { // in a batch, the first event has the key of the whole batch
-		p.keys[p.latestNumber] = append(p.keys[p.latestNumber], single.Key())
-	}
+	p.keys[p.latestNumber] = listEventKeys(e)
 	return p.latestNumber
+}
+
+// listEventKeys returns the key of each single event. In a batch, the first event has the key of the whole batch.
+func listEventKeys(e secgossip.Event) (keys [][16]byte) {
+	for _, single := range e.Each() {
+		keys = append(keys, single.Key())
+	}
+	return keys
 }
 
 // takeEventKeys removes the events with these numbers and returns their keys.
@@ -40,14 +45,11 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 	return keys
 }
 
-// applyProgress stores the outcomes and the missed events, and then acknowledges the events whose handlers have begun.
+// applyProgress stores the missed events, and then acknowledges the released events.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
-	for _, reported := range m.Outcomes {
-		r.outcomes.Change(reported.Event, func(o *outcome.Outcome) { *o = reported.Now })
-	}
 	r.missedEvents.forward(m.MissedEvents)
-	if len(m.BegunEvents) > 0 {
-		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
+	if len(m.ReleasedEvents) > 0 {
+		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
 	}
 	if m.HasValueChange {
 		r.heldValues.Notify()
@@ -58,7 +60,7 @@ func (r *runnerClient) applyProgress(m *link.Progress) error {
 
 // acknowledgeEvents reports that these events need not be delivered again after a restart.
 func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
-	r.outcomes.Acknowledge(keys...)
+	r.acceptedEvents.removeEvents(keys...)
 	r.heldOutcomes.Notify()
 	d := &r.pendingEvents
 	d.mu.Lock()

@@ -65,7 +65,7 @@ func (a Action) startGuard(ctx context.Context, readers []*os.File) (*runGuard, 
 	cmd.Env = append(cmd.Env, "KILL_ARGUMENT="+killArgument) // `pkill -f secgossip` must not match the guard
 	cmd.ExtraFiles = append(cmd.ExtraFiles, readers...)
 	if a.HasUser() {
-		lock, err := a.awaitLock(ctx)
+		lock, err := awaitLock(ctx, a.LockFile)
 		if err != nil {
 			return nil, err
 		}

@@ -3,19 +3,17 @@ package outcome
 import "testing"
 
 func TestOnlyAHeldAnswerRulesOutNotes(t *testing.T) {
-	var b Book
 	clean, noted := Outcome{Runs: 1, DroppedCount: 2}, Outcome{Runs: 1, DroppedCount: 2, HasNotes: true}
 	for _, c := range []struct {
 		name         string
-		answer       func([]byte) ([]byte, error)
+		isHeld       bool
 		stored, want Outcome
 	}{
-		{"held, without notes", b.AnswerHeld, clean, clean},
-		{"held, with notes", b.AnswerHeld, noted, noted},
-		{"plain", b.Answer, clean, noted},
+		{"held, without notes", true, clean, clean},
+		{"held, with notes", true, noted, noted},
+		{"plain", false, clean, noted},
 	} {
-		b.Change(number(1), func(o *Outcome) { *o = c.stored })
-		answer, err := c.answer(EncodeQuestion([]ID{number(1)}))
+		answer, err := Answer(EncodeQuestion([]ID{number(1)}), c.isHeld, lookUpIn(map[ID]Outcome{number(1): c.stored}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -23,7 +21,7 @@ func TestOnlyAHeldAnswerRulesOutNotes(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", c.name, got, err, c.want)
 		}
 	}
-	if _, err := b.AnswerHeld(make([]byte, 15)); err == nil {
+	if _, err := Answer(make([]byte, 15), true, LookUpNone); err == nil {
 		t.Error("a question of 15 bytes got an answer, want an error")
 	}
 	for _, answer := range [][]byte{nil, {0x80}, {0x81, 0x83, 0, 1, 0}} {

@@ -54,11 +54,6 @@ func complain(exit Exit, text, hint string, commands ...any) *complaint {
 	return &complaint{exit: exit, text: text, hint: problem.Do(hint, commands...)}
 }
 
-func (c complaint) asFailure() *complaint {
-	c.exit = Failure
-	return &c
-}
-
 func (c complaint) withHintAfterOutput(hint string) *complaint {
 	c.hintAfterOutput = problem.Do(hint)
 	return &c

@@ -84,6 +84,12 @@ var answerRemovals = []removal{
 		new: "a.addRecord(record)",
 	},
 	{
+		id: "C16", effect: "an event that runs after a crash is missing from the audit log",
+		file: "internal/agent/netprocess/audit.go", test: "TestAuditLogHasAnEventOnceAcrossARestart",
+		old: "return a.earlierEvents[event.Record().RequestKey()]",
+		new: "return true",
+	},
+	{
 		id: "C16", effect: "one kind of call hides another in the audit log",
 		file: "internal/agent/netprocess/audit.go", test: "TestNoKindOfCallHidesAnotherInTheAuditLog",
 		old: "a.addLimitedRecord(method, record, 1)",

@@ -5,6 +5,7 @@ package sim
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -36,7 +37,8 @@ func (s *step) expectExpiryWarning(h *host, want bool) {
 	s.expectf("status is true", got == want, "%s must warn of an expired event: %t; got %v", h.name, want, r)
 }
 
-// restartWithLostOutcomes kills an agent whose disk has room for the starts of runs, but not for their outcomes.
+// restartWithLostOutcomes kills an agent whose disk is full. The outcomes must fit into reserved space. It then kills
+// the agent between the end of a run and the write of its outcome.
 func (s *step) restartWithLostOutcomes() {
 	s.foundCluster(plainTraits(2, 1))
 	h := s.members[1]
@@ -45,7 +47,7 @@ func (s *step) restartWithLostOutcomes() {
 	period := s.beginPeriod(fullDisk, h)
 	h.Disk.IsFull = true
 	var last *event
-	for range 20 { // the outcomes fill the last page of their file long before the journal does
+	for range 20 {
 		last = s.fireShortEvent(s.admin, "work", h)
 		time.Sleep(2 * time.Second)
 	}
@@ -57,6 +59,19 @@ func (s *step) restartWithLostOutcomes() {
 		s.askOutcome(h, e)
 	}
 	state := s.askOutcome(h, last)[h]
+	s.expectf("results last", state == stateDone, "got %q after a full disk, want %q", state, stateDone)
+
+	last = s.newEvent("ship", filter{node: h.name})
+	last.ttl = shortTTL
+	h.Disk.BeforeChange = func(_, name string) {
+		if strings.HasSuffix(name, "/runs.journal") && last.hasEndedOn(h, time.Now()) {
+			h.Disk.BeforeChange = nil
+			h.endAgent(killing)
+		}
+	}
+	s.fireEvent(s.admin, s.members[0], last, waitNone)
+	s.startAfterExpiry(h)
+	state = s.askOutcome(h, last)[h]
 	s.expectf("interrupted runs are reported", last.hasBegunOn(h) && state == stateRestarted,
 		"got %q after the runs %q, want %q", state, last.statesOn(h), stateRestarted)
 	s.expectExpiryWarning(h, false)

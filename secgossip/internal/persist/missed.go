@@ -1,12 +1,6 @@
 package persist
 
-import (
-	"slices"
-	"time"
-)
-
-// MaxMissedIDs is the maximum number of ids in a MissedEvent.
-const MaxMissedIDs = 32
+import "time"
 
 // MissedEvent describes a group of events that were addressed to this node but never delivered. If the events
 // expired, Name is set. If no member stored them any more, only Origin is known.
@@ -19,8 +13,8 @@ type MissedEvent struct {
 	NotedAt   time.Time `cbor:"6,keyasint"`           // when this node noticed the latest miss
 	LTime     uint64    `cbor:"7,keyasint,omitempty"` // highest Lamport time of the events
 
-	// IDs are the ids of the latest events, at most MaxMissedIDs.
-	IDs [][16]byte `cbor:"8,keyasint,omitempty"`
+	// FormerIDs is unused. Files of earlier releases have up to 32 ids here, and the decoder refuses an unknown key.
+	FormerIDs [][16]byte `cbor:"8,keyasint,omitempty"`
 
 	// Payload is the SHA-256 of the payload of the events. It is nil if the events may have different payloads.
 	Payload []byte `cbor:"9,keyasint,omitempty"`
@@ -38,6 +32,4 @@ func (m *MissedEvent) Merge(earlier MissedEvent) {
 	if earlier.IssuedAt.After(m.IssuedAt) {
 		m.IssuedAt, m.Principal, m.Origin = earlier.IssuedAt, earlier.Principal, earlier.Origin
 	}
-	m.IDs = slices.Concat(earlier.IDs, m.IDs)
-	m.IDs = m.IDs[max(0, len(m.IDs)-MaxMissedIDs):]
 }

@@ -1,0 +1,89 @@
+package runlog
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+)
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openLog opens the records of a host whose agent has run before, and writes nothing.
+func openLog(t testing.TB, folder string) *Log {
+	l := Open(Config{Folder: folder, HasRunBefore: true})
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+// startLog returns the records of a new host.
+func startLog(t testing.TB, folder string) *Log {
+	l := Open(Config{Folder: folder})
+	t.Cleanup(func() { l.Close() })
+	check(t, l.Sync())
+	return l
+}
+
+// newEvent returns an event that is alone in its batch.
+func newEvent(number int) Delivery {
+	now := time.Now()
+	return Delivery{IsFromLog: true, Record: Record{
+		ID: fmt.Sprintf("%030x00", number), Name: "deploy", Client: "alice", LTime: uint64(now.UnixMilli()),
+		Expires: now.Add(5 * time.Minute).UnixMilli(),
+	}}
+}
+
+// deliverTo delivers an event to the jobs with these names.
+func deliverTo(l *Log, d Delivery, names ...string) []Ref {
+	var candidates []Candidate
+	for _, name := range names {
+		candidates = append(candidates, Candidate{Name: name, Title: name, IsIdempotent: true})
+	}
+	return l.Deliver(d, candidates)
+}
+
+func runJob(t testing.TB, l *Log, d Delivery, name string, result State) {
+	t.Helper()
+	ref := deliverTo(l, d, name)[0]
+	if ref == (Ref{}) {
+		t.Fatalf("event %s: got no job, want a queued job", d.ID)
+	}
+	check(t, l.Begin(ref, false))
+	l.End(ref, Result{State: result, End: time.Now()})
+}
+
+func listStates(l *Log, d Delivery) (states []State) {
+	r, _ := l.Lookup(d.ID)
+	for _, job := range r.Jobs {
+		states = append(states, job.State)
+	}
+	return states
+}
+
+func checkStates(t testing.TB, l *Log, d Delivery, want ...State) {
+	t.Helper()
+	if got := listStates(l, d); !slices.Equal(got, want) {
+		t.Errorf("event %s: got %q, want %q", d.ID, got, want)
+	}
+}
+
+// readLines returns the file without its reserve.
+func readLines(t testing.TB, folder string) []byte {
+	content, err := os.ReadFile(filepath.Join(folder, FileName))
+	check(t, err)
+	return bytes.TrimRight(content, "\x00")
+}
+
+func writeFile(t testing.TB, folder, name string, content []byte) {
+	path := filepath.Join(folder, name)
+	check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	check(t, os.WriteFile(path, content, 0o600))
+}

@@ -1,0 +1,151 @@
+package runlog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file changes the state of one job.
+
+// ErrEnded is returned if a job no longer waits for its start, for example because a client has stopped it.
+var ErrEnded = errors.New("the job has already begun or ended")
+
+// maxReason limits Job.Reason, in bytes.
+const maxReason = 160
+
+// Begin records the start of a job. If it returns nil, the start is on disk, and the program may start.
+func (l *Log) Begin(ref Ref, isIdempotent bool) error {
+	if ref == (Ref{}) {
+		return nil
+	}
+	if err := l.checkWritable(); err != nil {
+		return err
+	}
+	hasBegun := false
+	l.changeJob(ref, func(job *Job) {
+		if job.State.IsWaiting() {
+			hasBegun = true
+			job.CanRepeat = isIdempotent && job.State == Queued
+			job.waitedAs = job.State
+			job.State = Begun
+			job.Begin = time.Now().UnixMilli()
+		}
+	})
+	if !hasBegun {
+		return ErrEnded
+	}
+	if err := l.Sync(); err != nil {
+		l.Withdraw(ref)
+		return fmt.Errorf("cannot record the start: %w", err)
+	}
+	return nil
+}
+
+// checkWritable returns an error if the file has not been read, or if there are too many records.
+func (l *Log) checkWritable() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.records) > maxRecords {
+		return fmt.Errorf("more than %d events have run here and not yet expired", maxRecords)
+	}
+	return l.loadLocked()
+}
+
+// Withdraw lets a job wait again, because its program has not started.
+func (l *Log) Withdraw(ref Ref) {
+	l.changeJob(ref, func(job *Job) {
+		if job.State != Begun {
+			return
+		}
+		job.State = job.waitedAs
+		job.CanRepeat = false
+		if job.State == Queued {
+			job.Begin = 0
+		}
+	})
+}
+
+// HasEnded reports whether a job is in a final state.
+func (l *Log) HasEnded(ref Ref) bool {
+	if ref == (Ref{}) {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.records[ref.ID]
+	return e == nil || e.FindJob(ref.Key) == nil || !e.FindJob(ref.Key).State.IsOpen()
+}
+
+// Launch records that the kernel has executed the program of a job. Unless the job can be repeated, it no longer needs
+// its event.
+func (l *Log) Launch(ref Ref) { l.changeJob(ref, func(job *Job) { job.isLaunched = true }) }
+
+// Result is the end of a job's attempt.
+type Result struct {
+	State    State // Done, Failed, Stopped or Interrupted
+	Reason   string
+	HasNotes bool
+	End      time.Time
+}
+
+// End records the result of a job, unless the job has already ended.
+func (l *Log) End(ref Ref, result Result) {
+	l.changeJob(ref, func(job *Job) {
+		if job.State.IsOpen() {
+			job.end(result.State)
+			job.End = result.End.UnixMilli()
+			job.Reason = shortenReason(result.Reason)
+			job.HasNotes = result.HasNotes
+		}
+	})
+}
+
+// Drop records that a waiting job will never start.
+func (l *Log) Drop(ref Ref, state State, refusal Refusal, reason string) {
+	l.changeJob(ref, func(job *Job) {
+		if job.State.IsWaiting() {
+			job.deny(state)
+			job.Refusal = refusal
+			job.Reason = shortenReason(reason)
+		}
+	})
+}
+
+// Resume marks an interrupted job as running again, because its action has outlived the previous agent.
+func (l *Log) Resume(ref Ref) {
+	l.changeJob(ref, func(job *Job) {
+		job.State = Begun
+		job.End = 0
+		job.isLaunched = true
+	})
+}
+
+func shortenReason(reason string) string {
+	return string([]rune(reason[:min(len(reason), maxReason)])) // replaces a truncated character
+}
+
+// changeJob applies change to a job, and stores the record.
+func (l *Log) changeJob(ref Ref, change func(*Job)) {
+	if ref == (Ref{}) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.records[ref.ID]
+	if e == nil || e.FindJob(ref.Key) == nil {
+		return
+	}
+	r := e.clone()
+	change(r.FindJob(ref.Key))
+	l.storeLocked(r)
+	l.file.writeChanges(l)
+}
+
+// clone returns a copy of the record whose jobs may be changed.
+func (e *entry) clone() Record {
+	r := e.Record
+	r.Jobs = slices.Clone(r.Jobs)
+	return r
+}

@@ -1,0 +1,90 @@
+package runlog
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// refuseEvents lets the job "app" drop count events, and prunes as the runner does.
+func refuseEvents(l *Log, first, count int) {
+	for i := range count {
+		l.Drop(deliverTo(l, newEvent(first+i), "app")[0], Dropped, RefusedSigner, "")
+		l.Prune()
+	}
+}
+
+func TestLatestRunsOutlastOtherEventsFor90Days(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := startLog(t, folder)
+		for i := range MaxRuns + 5 {
+			runJob(t, l, newEvent(i), "app", Done)
+		}
+		runJob(t, l, newEvent(99), "dump", Failed)
+		time.Sleep(runLife - time.Hour)
+		refuseEvents(l, 100, 2*MaxEnded)
+		l.file.needsRewrite = true
+		check(t, l.Close())
+
+		l = openLog(t, folder)
+		isRun := func(r Record) bool { return r.Has(Done, Failed) }
+		if got := l.List(isRun); len(got) != MaxRuns+1 || got[0].ID != newEvent(5).ID {
+			t.Fatalf("got %d runs, want the latest %d of one job, and the run of the other job", len(got), MaxRuns)
+		}
+		time.Sleep(2 * time.Hour)
+		l.Prune()
+		if got := l.List(isRun); len(got) > 0 {
+			t.Errorf("got %d runs after 90 days, want none", len(got))
+		}
+	})
+}
+
+func TestRecordStaysWhileItsBatchOrEventCanReturn(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := startLog(t, folder)
+		done, waiting := newEvent(0), newEvent(0)
+		waiting.ID = BatchOf(done.ID) + "01"
+		runJob(t, l, done, "app", Done)
+		deliverTo(l, waiting, "app")
+		time.Sleep(time.Hour)
+		for i := range MaxRuns + 1 {
+			runJob(t, l, newEvent(1+i), "app", Done)
+		}
+		refuseEvents(l, 100, 2*MaxEnded)
+		checkStates(t, l, done, Done)
+		checkStates(t, l, newEvent(1), Done) // is not among the latest runs, but has not expired
+	})
+}
+
+func TestFloodKeepsMemoryAndFileBounded(t *testing.T) {
+	folder := t.TempDir()
+	l := startLog(t, folder)
+	for round := range 10 {
+		refuseEvents(l, round*MaxEnded, MaxEnded)
+		check(t, l.Sync())
+		const maxLines = 5 * MaxEnded
+		if len(l.records) > 2*MaxEnded || l.file.lineCount > maxLines {
+			t.Fatalf("got %d records and %d lines, want at most %d and %d",
+				len(l.records), l.file.lineCount, 2*MaxEnded, maxLines)
+		}
+	}
+}
+
+func TestIDStartsAJobAgainOnlyAfterItsExpiry(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := startLog(t, folder)
+		runJob(t, l, newEvent(1), "app", Failed)
+		for _, want := range []State{Failed, Queued} {
+			time.Sleep(4 * time.Minute)
+			d := newEvent(1)
+			if want == Failed {
+				d.Expires -= (4 * time.Minute).Milliseconds() // the same event
+			}
+			deliverTo(l, d, "app")
+			checkStates(t, l, d, want)
+		}
+	})
+}
