@@ -7,12 +7,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/secgossip/secgossip/internal/test/disktest"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // The files of a container image are in a lower overlayfs layer, whose folders cannot be renamed.
 func TestTransactionReplacesFilesOfALowerLayer(t *testing.T) {
-	top := mountTmpfs(t, "")
+	top := disktest.MountTmpfs(t, "")
 	in := func(name string) string { return filepath.Join(top, name) }
 	var err error
 	for _, name := range []string{"lower/node", "upper", "work", "merged"} {

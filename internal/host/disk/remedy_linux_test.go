@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/disktest"
 )
 
 func TestRemedyIsForTheCause(t *testing.T) {
@@ -27,7 +29,7 @@ func TestRemedyIsForTheCause(t *testing.T) {
 
 // Many small files can use up all inodes while the disk still has free space.
 func TestRemedyDetectsMissingInodes(t *testing.T) {
-	folder := mountTmpfs(t, "nr_inodes=3")
+	folder := disktest.MountTmpfs(t, "nr_inodes=3")
 	var err error
 	for i := 0; err == nil && i < 10; i++ {
 		err = os.WriteFile(filepath.Join(folder, fmt.Sprint(i)), nil, 0o600)

@@ -41,6 +41,11 @@ func newEvent(number int) Delivery {
 	}}
 }
 
+func newQuery(number int) Delivery {
+	event := newEvent(number)
+	return Delivery{Record: Record{ID: event.ID, IsQuery: true, Client: event.Client, Expires: event.Expires}}
+}
+
 // deliverTo delivers an event to the jobs with these names.
 func deliverTo(l *Log, d Delivery, names ...string) []Ref {
 	var candidates []Candidate
@@ -72,6 +77,16 @@ func checkStates(t testing.TB, l *Log, d Delivery, want ...State) {
 	t.Helper()
 	if got := listStates(l, d); !slices.Equal(got, want) {
 		t.Errorf("event %s: got %q, want %q", d.ID, got, want)
+	}
+}
+
+// checkNoStart delivers an event again, and expects that no job is queued.
+func checkNoStart(t testing.TB, l *Log, d Delivery, names ...string) {
+	t.Helper()
+	for _, ref := range deliverTo(l, d, names...) {
+		if ref != (Ref{}) {
+			t.Errorf("got the queued job %v, want no start", ref)
+		}
 	}
 }
 

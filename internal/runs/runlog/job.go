@@ -61,6 +61,7 @@ func (l *Log) Withdraw(ref Ref) {
 		}
 		job.State = job.waitedAs
 		job.CanRepeat = false
+		job.isLaunched = false
 		if job.State == Queued {
 			job.Begin = 0
 		}
@@ -84,10 +85,11 @@ func (l *Log) Launch(ref Ref) { l.changeJob(ref, func(job *Job) { job.isLaunched
 
 // Result is the end of a job's attempt.
 type Result struct {
-	State    State // Done, Failed, Stopped or Interrupted
-	Reason   string
-	HasNotes bool
-	End      time.Time
+	State      State // Done, Failed, Stopped or Interrupted
+	Reason     string
+	HasNotes   bool
+	HasWarning bool
+	End        time.Time
 }
 
 // End records the result of a job, unless the job has already ended.
@@ -98,6 +100,7 @@ func (l *Log) End(ref Ref, result Result) {
 			job.End = result.End.UnixMilli()
 			job.Reason = shortenReason(result.Reason)
 			job.HasNotes = result.HasNotes
+			job.HasWarning = result.HasWarning
 		}
 	})
 }

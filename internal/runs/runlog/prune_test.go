@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 // refuseEvents lets the job "app" drop count events, and prunes as the runner does.
@@ -72,19 +74,50 @@ func TestFloodKeepsMemoryAndFileBounded(t *testing.T) {
 	}
 }
 
-func TestIDStartsAJobAgainOnlyAfterItsExpiry(t *testing.T) {
+func TestEventsWithoutAJobDisplaceNoResult(t *testing.T) {
+	l := startLog(t, t.TempDir())
+	refuseEvents(l, 0, 1)
+	for i := range 3 * MaxEnded {
+		l.Pass(newEvent(1+i).ID, outcome.Targets{})
+		l.Prune()
+	}
+	checkStates(t, l, newEvent(0), Dropped)
+	if len(l.records) > 2*MaxEnded+2 {
+		t.Errorf("got %d records, want at most %d", len(l.records), 2*MaxEnded+2)
+	}
+}
+
+func TestQueryIsForgottenOnlyAfterItsExpiry(t *testing.T) {
 	folder := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := startLog(t, folder)
-		runJob(t, l, newEvent(1), "app", Failed)
-		for _, want := range []State{Failed, Queued} {
-			time.Sleep(4 * time.Minute)
-			d := newEvent(1)
-			if want == Failed {
-				d.Expires -= (4 * time.Minute).Milliseconds() // the same event
-			}
-			deliverTo(l, d, "app")
-			checkStates(t, l, d, want)
+		l, query := startLog(t, folder), newQuery(1)
+		runJob(t, l, query, "disk", Done)
+		check(t, l.Close())
+		l = openLog(t, folder)
+		time.Sleep(5 * time.Minute)
+		l.Prune()
+		checkNoStart(t, l, query, "disk")
+		time.Sleep(clockTolerance + time.Second)
+		l.Prune()
+		if len(l.records) > 0 {
+			t.Errorf("got %d records, want none", len(l.records))
 		}
+	})
+}
+
+// One of the two processes has lost a file, so the job may have run.
+func TestJobWhoseEventNeverReturnsBecomesUnknown(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, lost, waiting := startLog(t, folder), newEvent(1), newEvent(2)
+		deliverTo(l, lost, "app")
+		deliverTo(l, waiting, "app")
+		check(t, l.Close())
+		l = openLog(t, folder)
+		deliverTo(l, waiting, "app")
+		time.Sleep(time.Hour)
+		l.Prune()
+		checkStates(t, l, lost, Unknown)
+		checkStates(t, l, waiting, Queued)
 	})
 }

@@ -1,4 +1,4 @@
-package disk
+package disktest
 
 import (
 	"errors"
@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
-// mountTmpfs mounts a tmpfs that only the test's thread can see, and returns its path.
-func mountTmpfs(t *testing.T, options string) (folder string) {
+// MountTmpfs mounts a tmpfs that only the test's thread can see, and returns its path.
+func MountTmpfs(t *testing.T, options string) (folder string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting needs root")

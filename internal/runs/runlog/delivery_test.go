@@ -1,0 +1,100 @@
+package runlog
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestIDStartsAJobAgainOnlyAfterItsExpiry(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, first := startLog(t, folder), newEvent(1)
+		runJob(t, l, first, "app", Failed)
+		time.Sleep(4 * time.Minute)
+		checkNoStart(t, l, newEvent(1), "app")
+		time.Sleep(time.Hour)
+		checkNoStart(t, l, first, "app")
+		runJob(t, l, newEvent(1), "app", Done)
+		check(t, l.Close())
+		checkStates(t, openLog(t, folder), first, Done)
+	})
+}
+
+func TestClientCannotEraseItsRunByUsingItsIDAgain(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := startLog(t, folder)
+		runJob(t, l, newEvent(1), "app", Failed)
+		runJob(t, l, newQuery(1), "disk", Done)
+		checkStates(t, l, newEvent(1), Failed)
+		time.Sleep(time.Hour)
+		refuseEvents(l, 1, 1)
+		check(t, l.Close())
+
+		l = openLog(t, folder)
+		checkStates(t, l, newEvent(1), Dropped)
+		got := l.List(func(r Record) bool { return r.Has(Failed) })
+		if len(got) != 1 || got[0].EventID() != newEvent(1).ID {
+			t.Errorf("got %+v, want the failed run", got)
+		}
+	})
+}
+
+func TestCopiedIDSuppressesNoEvent(t *testing.T) {
+	l, copied, event := startLog(t, t.TempDir()), newEvent(1), newEvent(1)
+	copied.Client = "mallory"
+	for _, d := range []Delivery{copied, event} {
+		runJob(t, l, d, "app", Done)
+		checkNoStart(t, l, d, "app")
+	}
+}
+
+// The job "app" has run, and the job "cache" is queued when the agent restarts with other settings.
+func TestChangedSettingsRunNoJobTwice(t *testing.T) {
+	for name, test := range map[string]struct {
+		jobs []string
+		want State
+	}{
+		"unchanged":            {[]string{"app", "cache"}, Queued},
+		"job added":            {[]string{"app", "cache", "new"}, Queued},
+		"queued job renamed":   {[]string{"app", "cache2"}, Queued},
+		"queued job removed":   {[]string{"app"}, Removed},
+		"finished job renamed": {[]string{"app2", "cache"}, Queued},
+		"both jobs renamed":    {[]string{"app2", "cache2"}, Removed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder, d := t.TempDir(), newEvent(1)
+			l := startLog(t, folder)
+			ref := deliverTo(l, d, "app", "cache")[0]
+			check(t, l.Begin(ref, false))
+			l.End(ref, Result{State: Done})
+			check(t, l.Close())
+			l = openLog(t, folder)
+			if got := deliverTo(l, d, test.jobs...)[0]; got != (Ref{}) {
+				t.Errorf("got the queued job %v, want no second run", got)
+			}
+			checkStates(t, l, d, Done, test.want)
+		})
+	}
+}
+
+func TestEventIsNeededExactlyAsLongAsAJobMayStart(t *testing.T) {
+	l := startLog(t, t.TempDir())
+	for i, isIdempotent := range []bool{false, true} {
+		d := newEvent(i)
+		checkNeed := func(step string, want bool) {
+			if got := l.NeedsEvent(BatchOf(d.ID)); got != want {
+				t.Errorf("idempotent %t, %s: got %t, want %t", isIdempotent, step, got, want)
+			}
+		}
+		ref := deliverTo(l, d, "app")[0]
+		checkNeed("queued", true)
+		check(t, l.Begin(ref, isIdempotent))
+		checkNeed("begun", true)
+		l.Launch(ref)
+		checkNeed("launched", isIdempotent)
+		l.End(ref, Result{State: Done})
+		checkNeed("ended", false)
+	}
+}
