@@ -52,6 +52,14 @@ func (l ledger) count(m mark, t task) (count int) {
 	return count
 }
 
+// hasRunAfter reports whether a task has ended, and its job has started again. The agent has then stored the result. It
+// is false for plainJob, whose runs look alike.
+func (l ledger) hasRunAfter(t task) bool {
+	end := slices.Index(l, entry{endMark, t})
+	return end >= 0 && t.job != plainJob &&
+		slices.ContainsFunc(l[end:], func(e entry) bool { return e.mark == startMark && e.job == t.job })
+}
+
 // awaitEntry waits until a host's ledger has a mark for r.
 func (c *cluster) awaitEntry(host string, m mark, r *request) {
 	c.Helper()

@@ -31,10 +31,10 @@ func (tr *trial) awaitOutcome(r *request) {
 			if err := tr.judgeOutcome(tr.nodes[i], r); err != nil {
 				return fmt.Errorf("%v has the outcome %+v: %w", r, o, err)
 			}
-			if isInterrupted := o.Missed > 0 && o.Runs > 0 && o.Failures == 0; isInterrupted {
-				wantCode = cmp.Or(wantCode, 5)
-			} else if o.Failures+o.Dropped+o.Missed > 0 {
+			if o.Failures+o.Dropped > 0 {
 				wantCode = 1
+			} else if o.Verdict != "done" {
+				wantCode = cmp.Or(wantCode, 5)
 			}
 		}
 		if exitCode != wantCode {
@@ -52,11 +52,15 @@ func (tr *trial) judgeOutcome(n *lab.Node, r *request) error {
 	switch {
 	case o.Waiting > 0:
 		return errors.New("want a final outcome")
-	case o.Verdict == "done", r.guest != "":
+	case o.Verdict == "done":
+		return nil
+	case record.isDone:
+		return lab.MarkFinal(errors.New("want done, as a wait has reported"))
+	case o.Runs == 0 && r.guest != "": // the eviction came first
 		return nil
 	case o.Failures > 0 && r.job == valueJob && tr.canBeReplaced(r): // cancelled
 		return nil
-	case o.Runs > 0 && o.Missed > 0 && record.isAtRisk: // interrupted
+	case o.Verdict == "restarted" && record.isAtRisk:
 		return nil
 	case o.Runs > 0:
 		return errors.New("want a successful run")

@@ -35,7 +35,8 @@ type request struct {
 type hostRecord struct {
 	ledgerOffset int     // length of the ledger before the request was sent
 	isRuledOut   bool    // a command has reported that the job will not start
-	isAtRisk     bool    // the test has killed the agent since the request was sent
+	isDone       bool    // a command has reported that the job has succeeded
+	isAtRisk     bool    // the test has killed the agent while it may have been running the job
 	outcome      outcome // latest row of `handlers outcome`
 }
 

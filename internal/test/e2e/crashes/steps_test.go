@@ -60,8 +60,11 @@ func (tr *trial) killAgent(n *lab.Node) {
 		tr.Errorf("cannot kill %s: %v", n.Name, err)
 	}
 	tr.isDown[n] = true
+	entries := tr.readLedger(n.Name)
 	for _, r := range tr.requests {
-		r.hosts[n.Name].isAtRisk = true
+		if record := r.hosts[n.Name]; !entries[record.ledgerOffset:].hasRunAfter(r.task) {
+			record.isAtRisk = true
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ func (tr *trial) sendAndCompare(at *lab.Node, r *request) {
 		switch h.State {
 		case "done":
 			done++
+			r.hosts[h.Node].isDone = true
 			if !tr.hasEntry(h.Node, endMark, r) {
 				tr.Errorf("%v is done on %s, want its end in the ledger", r, h.Node)
 			}
