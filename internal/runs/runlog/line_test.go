@@ -16,7 +16,7 @@ import (
 func TestStoredFormatStaysTheSame(t *testing.T) {
 	want := []line{{Header: &header{
 		Format: 1, Cluster: "01000000000000000000000000000000", Since: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC),
-		IsAfterLoss: true, Earlier: &earlier{Expiries: map[string]int64{"0f": 5}},
+		IsAfterLoss: true, PrunedLTime: 2, Earlier: &earlier{Expiries: map[string]int64{"0f": 5}},
 	}}, {Record: Record{
 		ID: "0a", Name: "dump", Client: "alice", ClientKey: []byte{1, 2}, LTime: 3, Expires: 4, IsLate: true,
 		Targets: &outcome.Targets{Nodes: []string{"db-1"}, Tags: []rpcauth.TagFilter{{Tag: "role", Expr: "db"}}},

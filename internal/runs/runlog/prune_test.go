@@ -60,6 +60,27 @@ func TestRecordStaysWhileItsBatchOrEventCanReturn(t *testing.T) {
 	})
 }
 
+// The agent stops before the network process has stored the release of an event.
+func TestPrunedRunDoesNotBecomeAMissedEvent(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l, done := startLog(t, folder), newEvent(0)
+		runJob(t, l, done, "app", Done)
+		time.Sleep(runLife)
+		missed := newEvent(1)
+		refuseEvents(l, 100, 2*MaxEnded)
+		l.file.needsRewrite = true
+		check(t, l.Close())
+
+		l = openLog(t, folder)
+		checkStates(t, l, done)
+		for want, d := range map[State]Delivery{Unknown: done, Expired: missed} {
+			l.Deny(d, []Candidate{{Name: "app"}}, Expired)
+			checkStates(t, l, d, want)
+		}
+	})
+}
+
 func TestFloodKeepsMemoryAndFileBounded(t *testing.T) {
 	folder := t.TempDir()
 	l := startLog(t, folder)
