@@ -3,6 +3,7 @@ package rpcauth
 import (
 	"bytes"
 	"crypto/ed25519"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -127,6 +128,28 @@ func TestQueryOutsideTheGrantIsRefused(t *testing.T) {
 		raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name = RunsQuery })
 		if _, err := v.VerifyQuery(raw, start); (err == nil) != allowed {
 			t.Errorf("asking for the output of handlers with %q: got %v, want allowed %t", grant, err, allowed)
+		}
+	}
+}
+
+// Threats L15 and L16.
+func TestQueriesAboutAJobNeedItsGrant(t *testing.T) {
+	c := newCluster(t, "prod")
+	v := NewVerifier(c.trust)
+	for grant, allowed := range map[Grant][]string{
+		"event:dump": {JobsQuery, StopQuery}, "admin": {JobsQuery, StopQuery}, "monitor": {JobsQuery},
+		"event:deploy": nil, "query:*": nil,
+	} {
+		for _, name := range []string{JobsQuery, StopQuery} {
+			raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) {
+				r.Name, r.Payload = name, []byte("dump "+strings.Repeat("0", 32))
+			})
+			_, err := v.VerifyQuery(raw, start)
+			if !slices.Contains(allowed, name) {
+				wantError(t, name+" with "+string(grant), err, ErrGrant)
+			} else if err != nil {
+				t.Errorf("%s with %q: got %v, expected no error", name, grant, err)
+			}
 		}
 	}
 }

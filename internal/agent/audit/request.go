@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Request describes an event or a query that this host has accepted.
@@ -19,6 +21,15 @@ type Request struct {
 	// Only the origin sets these fields.
 	Source  string   // address of the client
 	Targets []string // names and tag filters; empty for all hosts
+}
+
+// DescribeQuery returns the request for a query. A query that stops a job has its own action, and the job's name.
+func DescribeQuery(name string, payload []byte, id [16]byte) Request {
+	if name == rpcauth.StopQuery {
+		job, _, _ := strings.Cut(string(payload), " ")
+		return Request{Action: "stop-job", Name: job, ID: id}
+	}
+	return Request{Action: "query", Name: name, ID: id}
 }
 
 // Record returns the record of the request.
