@@ -56,6 +56,7 @@ func openConsole(t *testing.T) *console {
 			output := []Output{{Source: "stderr", Text: "written on " + host}}
 			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
 		},
+		PastRuns: func(context.Context, string) Table { return Table{Title: "Past runs of jobs"} },
 		Security: func(context.Context) []Table {
 			name := c.view.Load().Cluster
 			return []Table{

@@ -34,6 +34,8 @@ type Page struct {
 	View func() View
 	// Runs returns the latest runs on a host, newest first. If id is not empty, it selects a value or an event.
 	Runs func(ctx context.Context, host, id string) ([]Run, error)
+	// PastRuns returns the history of the jobs on a host.
+	PastRuns func(ctx context.Context, host string) Table
 	// Security returns the tables of the page Security.
 	Security func(context.Context) []Table
 	// Do performs an action that the user requested, and returns a message for the user.
@@ -101,6 +103,7 @@ func (p *Page) handler(host string) http.Handler {
 	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
 	mux.Handle("GET /view", requireKey(p.key, p.serveView))
 	mux.Handle("GET /runs", requireKey(p.key, p.serveRuns))
+	mux.Handle("GET /past-runs", requireKey(p.key, p.servePastRuns))
 	mux.Handle("GET /security", requireKey(p.key, p.serveSecurity))
 	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
 	return withBrowserChecks(host, mux)
@@ -151,6 +154,10 @@ func (p *Page) serveSecurity(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, p.Security(r.Context()))
 }
 
+func (p *Page) servePastRuns(w http.ResponseWriter, r *http.Request) {
+	writeJSON(w, p.PastRuns(r.Context(), r.FormValue("host")))
+}
+
 func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
 	runs, err := p.Runs(r.Context(), r.FormValue("host"), r.FormValue("id"))
 	if err != nil {
@@ -160,7 +167,7 @@ func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, runs)
 }
 
-func writeJSON[T View | []Run | []Table | map[string]string](w http.ResponseWriter, data T) {
+func writeJSON[T View | []Run | Table | []Table | map[string]string](w http.ResponseWriter, data T) {
 	var out bytes.Buffer
 	if err := json.NewEncoder(&out).Encode(data); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

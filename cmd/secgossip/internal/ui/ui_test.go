@@ -68,7 +68,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 		"a page on the web":      func(r *http.Request) { r.Method = "POST"; r.Header.Set("Sec-Fetch-Site", "cross-site") },
 		"an old browser there":   func(r *http.Request) { r.Method = "POST"; r.Header.Set("Origin", "http://example.com") },
 	} {
-		for path, method := range map[string]string{"/view": "GET", "/runs?host=a": "GET", "/do/event": "POST"} {
+		for path, method := range map[string]string{"/view": "GET", "/runs?host=a": "GET", "/past-runs?host=a": "GET", "/do/event": "POST"} {
 			got := ask(method, path, change)
 			body, err := io.ReadAll(got.Body)
 			if err != nil || got.StatusCode < 400 || strings.Contains(string(body), "secret") {

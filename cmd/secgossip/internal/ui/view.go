@@ -114,7 +114,7 @@ type Output struct {
 	Text   string `json:"text"`
 }
 
-// Table is a list on the page Security.
+// Table is a list on the page Security, or in the view of a host.
 type Table struct {
 	Title   string     `json:"title"`
 	Columns []string   `json:"columns"`

@@ -49,6 +49,7 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
 					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
 				},
+				PastRuns: func(ctx context.Context, host string) ui.Table { return console.ReadPastRuns(ctx, s, host) },
 				Security: func(ctx context.Context) []ui.Table {
 					return console.ReadSecurity(ctx, s, w.Snapshot().Health.Node, format)
 				},

@@ -26,7 +26,7 @@ import {
   table,
   valueLink,
 } from './parts.js';
-import {runList} from './runs.js';
+import {pastRunsCard, runList} from './runs.js';
 import {getOption, setOption} from './state.js';
 import {timelineCard} from './timeline.js';
 import {stateOfHost} from './values.js';
@@ -212,5 +212,6 @@ export function hostView(view, name) {
       ),
       history,
     ),
+    pastRunsCard(view, name),
   ];
 }
