@@ -118,12 +118,6 @@ func TestQueryOutsideTheGrantIsRefused(t *testing.T) {
 	if _, err := v.VerifyQuery(ping, start); err != nil {
 		t.Errorf("a ping with its own grant: %v", err)
 	}
-	for grant, allowed := range map[Grant]bool{"event:deploy": true, "query:_outcome": true, "query:load": false, "members:read": false} {
-		raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name = OutcomeQuery })
-		if _, err := v.VerifyQuery(raw, start); (err == nil) != allowed {
-			t.Errorf("asking for the outcome of events with %q: got %v, want allowed %t", grant, err, allowed)
-		}
-	}
 	for grant, allowed := range map[Grant]bool{"monitor": true, "admin": true, "query:*": false, "query:_runs": false, "event:*": false, "members:read": false} {
 		raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name = RunsQuery })
 		if _, err := v.VerifyQuery(raw, start); (err == nil) != allowed {
@@ -149,6 +143,24 @@ func TestQueriesAboutAJobNeedItsGrant(t *testing.T) {
 				wantError(t, name+" with "+string(grant), err, ErrGrant)
 			} else if err != nil {
 				t.Errorf("%s with %q: got %v, expected no error", name, grant, err)
+			}
+		}
+	}
+}
+
+func TestResultsAndFiltersOfEventsNeedAGrant(t *testing.T) {
+	c := newCluster(t, "prod")
+	v := NewVerifier(c.trust)
+	for _, name := range []string{OutcomeQuery, TargetsQuery} {
+		for grant, isAllowed := range map[Grant]bool{
+			"event:deploy": true, "query:_outcome": true, "query:load": false, "members:read": false,
+		} {
+			raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name = name })
+			_, err := v.VerifyQuery(raw, start)
+			if !isAllowed {
+				wantError(t, name+" with "+string(grant), err, ErrGrant)
+			} else if err != nil {
+				t.Errorf("%s with %q: got %v, want no error", name, grant, err)
 			}
 		}
 	}

@@ -2,8 +2,10 @@ package question
 
 import (
 	"encoding/json"
+	"errors"
 
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -15,11 +17,25 @@ type Targets struct {
 
 // Request implements Question.
 func (t Targets) Request() rpcauth.QueryRequest {
-	return rpcauth.QueryRequest{Name: rpcauth.TargetsQuery, Payload: t.Event[:], Nodes: t.Nodes, Timeout: DefaultTimeout}
+	return rpcauth.QueryRequest{
+		Name: rpcauth.TargetsQuery, Payload: t.Event[:], Nodes: t.Nodes, Timeout: DefaultTimeout,
+	}
 }
 
-// ParseAnswer implements Question.
-func (Targets) ParseAnswer(payload []byte) (targets outcome.Targets, err error) {
-	err = json.Unmarshal(payload, &targets)
-	return targets, err
+// ParseAnswer implements Question. It checks the names, because commands print them. A tag filter is checked when a
+// client signs a query with it.
+func (Targets) ParseAnswer(payload []byte) (outcome.Targets, error) {
+	var targets outcome.Targets
+	if err := json.Unmarshal(payload, &targets); err != nil {
+		return outcome.Targets{}, err
+	}
+	if len(targets.Nodes) > rpcauth.MaxEventNodes || len(targets.Tags) > rpcauth.MaxTagFilters {
+		return outcome.Targets{}, errors.New("the answer has more filters than an event")
+	}
+	for _, node := range targets.Nodes {
+		if _, err := pki.ParseName(node); err != nil {
+			return outcome.Targets{}, err
+		}
+	}
+	return targets, nil
 }

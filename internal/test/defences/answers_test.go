@@ -9,6 +9,24 @@ var answerRemovals = []removal{
 		new: "checkMember(member); err != nil && false",
 	},
 	{
+		id: "C25", effect: "one host hides the hosts that an event selects",
+		file: "cmd/secgossip/internal/cluster/outcome_targets.go", test: "TestTargetsFollowFromTheFiltersThatHostsReport",
+		old: "len(answers) >= 2",
+		new: "true",
+	},
+	{
+		id: "C25", effect: "a client accepts any name among the targets of an event",
+		file: "internal/runs/question/targets.go", test: "TestInvalidTargetsAreRefused",
+		old: "pki.ParseName(node); err != nil",
+		new: "pki.ParseName(node); false",
+	},
+	{
+		id: "K03", effect: "each client reads the filters of events",
+		file: "rpcauth/query.go", test: "TestResultsAndFiltersOfEventsNeedAGrant",
+		old: "name = OutcomeQuery",
+		new: "return nil",
+	},
+	{
 		id: "L12", effect: "root accepts any member from the host socket",
 		file: "internal/rpc/host.go", test: "TestInvalidMemberFailsTheCall",
 		old: ", memberCheckInterceptor(socket))",
