@@ -16,7 +16,7 @@ import (
 const targetsVector = `{"Nodes":["db-1","web-1"],"Tags":[{"Tag":"role","Expr":"web|db"}]}`
 
 func TestTargetsFollowTheSpecification(t *testing.T) {
-	want := outcome.Targets{Nodes: []string{"db-1", "web-1"}, Tags: []rpcauth.TagFilter{{Tag: "role", Expr: "web|db"}}}
+	want := outcome.Targets{Nodes: []string{"db-1", "web-1"}, Tags: []outcome.TagFilter{{Tag: "role", Expr: "web|db"}}}
 	for payload, want := range map[string]outcome.Targets{targetsVector: want, "{}": {}} {
 		if got, err := (Targets{}).ParseAnswer([]byte(payload)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v (%v), want %+v", payload, got, err, want)
@@ -51,7 +51,7 @@ func TestFiltersOfAnyEventSurviveTheAnswer(t *testing.T) {
 		}
 		for range random.IntN(rpcauth.MaxTagFilters + 1) {
 			text := string(rune(' ' + random.IntN(0x3000)))
-			want.Tags = append(want.Tags, rpcauth.TagFilter{Tag: text, Expr: strings.Repeat(text, random.IntN(3))})
+			want.Tags = append(want.Tags, outcome.TagFilter{Tag: text, Expr: strings.Repeat(text, random.IntN(3))})
 		}
 		payload, _ := json.Marshal(want)
 		if got, err := (Targets{}).ParseAnswer(payload); err != nil || !reflect.DeepEqual(got, want) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Each later release must read testdata/format1. It has every field and every state.
@@ -19,7 +18,7 @@ func TestStoredFormatStaysTheSame(t *testing.T) {
 		IsAfterLoss: true, PrunedLTime: 2, Earlier: &earlier{Expiries: map[string]int64{"0f": 5}},
 	}}, {Record: Record{
 		ID: "0a", Name: "dump", Client: "alice", ClientKey: []byte{1, 2}, LTime: 3, Expires: 4, IsLate: true,
-		Targets: &outcome.Targets{Nodes: []string{"db-1"}, Tags: []rpcauth.TagFilter{{Tag: "role", Expr: "db"}}},
+		Targets: &outcome.Targets{Nodes: []string{"db-1"}, Tags: []outcome.TagFilter{{Tag: "role", Expr: "db"}}},
 		Jobs: []Job{
 			{Key: "actions/dump", State: Failed, Argument: "shop", Begin: 5, End: 6, Reason: "exit code 2"},
 			{Key: Candidate{Program: "/bin/true", Rank: 1}.Key(), State: Begun, CanRepeat: true},
