@@ -52,6 +52,8 @@ func (tr *trial) judgeOutcome(n *lab.Node, r *request) error {
 	switch {
 	case o.Waiting > 0:
 		return errors.New("want a final outcome")
+	case record.stopResult != "":
+		return tr.judgeStoppedOutcome(n, r)
 	case o.Verdict == "done":
 		return nil
 	case record.isDone:
@@ -83,17 +85,8 @@ func (tr *trial) checkMissedIsReported(n *lab.Node, r *request) error {
 	if tr.hasReplacingSuccessor(r) {
 		return nil
 	}
-	var status struct {
-		Warnings []struct {
-			Code, What string
-			Nodes      []string
-		}
-	}
-	tr.call(&status, tr.keeper().Name, n, "status")
-	for _, p := range status.Warnings {
-		if len(p.Nodes) > 0 && !slices.Contains(p.Nodes, n.Name) {
-			continue
-		}
+	warnings := tr.listWarnings(n)
+	for _, p := range warnings {
 		if p.Code == "events-expired" && strings.Contains(p.What, string(r.job)) {
 			return nil
 		}
@@ -101,7 +94,22 @@ func (tr *trial) checkMissedIsReported(n *lab.Node, r *request) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("status shows %+v, want the missed event", status)
+	return fmt.Errorf("status shows %+v, want the missed event", warnings)
+}
+
+// warning is a problem in the output of `status`.
+type warning struct {
+	Code, What string
+	Nodes      []string
+}
+
+// listWarnings returns the warnings of an agent about its own host.
+func (tr *trial) listWarnings(n *lab.Node) []warning {
+	var status struct{ Warnings []warning }
+	tr.call(&status, tr.keeper().Name, n, "status")
+	return slices.DeleteFunc(status.Warnings, func(p warning) bool {
+		return len(p.Nodes) > 0 && !slices.Contains(p.Nodes, n.Name)
+	})
 }
 
 // awaitValue waits until each host has completed the current value or a later event.

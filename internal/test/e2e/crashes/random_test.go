@@ -21,6 +21,7 @@ var (
 //
 //   - A job that is `done` ran to its end, a job that is `not run` never started, and no event starts twice.
 //   - An accepted event has run, was replaced, or is reported.
+//   - A stopped job neither finishes nor starts again, also after a kill.
 //   - A version never goes back, and printed output is complete or marked.
 //
 // It covers the parts that internal/test/sim replaces: processes, signals, the sandbox and the kernel. The seed

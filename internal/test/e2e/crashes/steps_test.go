@@ -16,7 +16,7 @@ func (tr *trial) listSteps() []step {
 	steps := []step{
 		tr.stop, tr.stop, tr.killAgent, tr.killAgent, tr.reload, tr.setValue, tr.setValue, tr.fireInvalid,
 		tr.killDuringWait, tr.killDuringPause, tr.evictWithBacklog, tr.restartUnnoticed, tr.rotateAfterRestart,
-		tr.waitAfterReboot, tr.fireAtAllAgents, tr.fireCoalescingBurst,
+		tr.waitAfterReboot, tr.fireAtAllAgents, tr.fireCoalescingBurst, tr.stopAllRuns, tr.stopQueuedRun,
 		func(n *lab.Node) { tr.expireBacklog(n, folderJob) },
 		func(n *lab.Node) { tr.expireBacklog(n, pick(tr, handlerJob, choiceJob, addressJob, versionJob)) },
 	}
