@@ -41,13 +41,18 @@ func TestClientCannotEraseItsRunByUsingItsIDAgain(t *testing.T) {
 	})
 }
 
-func TestCopiedIDSuppressesNoEvent(t *testing.T) {
-	l, copied, event := startLog(t, t.TempDir()), newEvent(1), newEvent(1)
+func TestCopiedIDHidesNoRunAndNoFailure(t *testing.T) {
+	folder, copied, event := t.TempDir(), newEvent(1), newEvent(1)
 	copied.Client = "mallory"
+	l := startLog(t, folder)
+	runJob(t, l, copied, "app", Done)
+	runJob(t, l, event, "app", Failed)
+	check(t, l.Close())
+	l = openLog(t, folder)
 	for _, d := range []Delivery{copied, event} {
-		runJob(t, l, d, "app", Done)
 		checkNoStart(t, l, d, "app")
 	}
+	checkStates(t, l, event, Done, Failed)
 }
 
 // The job "app" has run, and the job "cache" is queued when the agent restarts with other settings.
