@@ -2,6 +2,7 @@ package releases
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -11,18 +12,21 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// runsSettings has a job without a name, and an idempotent job. Each run logs its event's name and id. The events
-// "slow" and "again" run until the gate exists.
+// runsSettings has a job without a name, and an idempotent job. Each job has its own output, because jobs that write to
+// the same file wait for each other.
 const runsSettings = `handlers:
-  - {on: ['user:good', 'user:bad', 'user:slow', 'user:queued'], run: %[1]s, writable: [%[2]s]}
-  - {on: ['user:again'], name: again, idempotent: 'yes', run: %[1]s, writable: [%[2]s]}
+  - {on: ['user:good', 'user:bad', 'user:slow', 'user:queued'], timeout: 10m, run: %[1]s, writable: [%[2]s]}
+  - {on: ['user:again'], name: again, idempotent: 'yes', timeout: 10m, run: %[1]s, writable: [%[3]s]}
 `
 
+// runsScript logs the name and the id of its event. Only the first runs for "slow" and "again" never finish.
 const runsScript = `#!/bin/sh
-echo "$SERF_USER_EVENT $SECGOSSIP_EVENT_ID" >> %[1]s
+output=%[1]s
+[ "$SERF_USER_EVENT" != again ] || output=%[2]s
+echo "$SERF_USER_EVENT $SECGOSSIP_EVENT_ID" >> $output
 case $SERF_USER_EVENT in
 bad) exit 1;;
-slow|again) until grep -q gate %[1]s; do sleep 0.1; done;;
+slow|again) [ "$(grep -c "^$SERF_USER_EVENT" $output)" != 1 ] || exec sleep 600;;
 esac
 `
 
@@ -30,11 +34,12 @@ esac
 // killed once more, after it has converted the files.
 func TestRunsOfAReleaseSurviveTheUpgrade(t *testing.T) {
 	forReleases(t, releases, func(t *testing.T, c *cluster) {
-		old, output := c.oldCommands, c.Output("web-1")
+		old, plain, idempotent := c.oldCommands, c.Output("plain"), c.Output("idempotent")
 		c.must(old.Init(t.Context(), "releases", "web-1"))
-		c.must(c.Handlers.Create(output))
-		c.must(c.WriteProgram("job.sh", fmt.Sprintf(runsScript, output)))
-		c.must(appendText(c.PathOf("web-1/config.yaml"), fmt.Sprintf(runsSettings, c.Program("job.sh"), output)))
+		c.must(errors.Join(c.Handlers.Create(plain), c.Handlers.Create(idempotent)))
+		c.must(c.WriteProgram("job.sh", fmt.Sprintf(runsScript, plain, idempotent)))
+		settings := fmt.Sprintf(runsSettings, c.Program("job.sh"), plain, idempotent)
+		c.must(appendText(c.PathOf("web-1/config.yaml"), settings))
 		host := &lab.Node{Name: "web-1", Bin: old.Bin, Flags: []string{"--profile", "local"}}
 		c.must(c.Start(t.Context(), host))
 		var runs []string
@@ -43,25 +48,24 @@ func TestRunsOfAReleaseSurviveTheUpgrade(t *testing.T) {
 			c.must(err)
 			if name != "queued" {
 				runs = append(runs, name)
-				c.awaitRuns(output, runs)
+				c.awaitRuns(runs)
 			}
 		}
 
 		c.must(host.Kill())
-		c.must(appendText(output, "gate\n"))
 		host.Bin = ""
 		c.must(c.Start(t.Context(), host))
-		want := map[string][]string{"good": {"done"}, "bad": {"failed"}, "slow": {"restarted"}, "again": {"done"}}
-		if !slices.Contains(releasesWithValues, c.release) { // no earlier release stores results
-			want["good"], want["bad"] = []string{"unknown", "restarted"}, []string{"unknown", "restarted"}
-			want["slow"] = []string{"unknown", "restarted"}
+		runs = append(runs, "again")
+		noResult := []string{"unknown", "restarted"}
+		want := map[string][]string{"good": noResult, "bad": noResult, "slow": noResult, "again": {"done"}}
+		if slices.Contains(releasesWithValues, c.release) { // no earlier release stores results
+			want["good"], want["bad"], want["slow"] = []string{"done"}, []string{"failed"}, []string{"restarted"}
 		}
-		runs = append(runs, "gate", "again")
-		if slices.Contains(releasesWithValues, c.release) { // no earlier release keeps queued events
+		if slices.Contains(releasesWithBacklog, c.release) {
 			runs = append(runs, "queued")
 			want["queued"] = []string{"done"}
 		}
-		ids := c.awaitRuns(output, runs)
+		ids := c.awaitRuns(runs)
 		for range 2 {
 			for name, verdicts := range want {
 				c.awaitVerdict(host, ids[name], verdicts)
@@ -70,7 +74,7 @@ func TestRunsOfAReleaseSurviveTheUpgrade(t *testing.T) {
 			c.must(c.Start(t.Context(), host))
 		}
 		c.ask(host, "event", "--wait=done", "good")
-		c.awaitRuns(output, append(runs, "good"))
+		c.awaitRuns(append(runs, "good"))
 	})
 }
 
@@ -84,22 +88,26 @@ func appendText(path, text string) error {
 	return err
 }
 
-// awaitRuns waits until the output has exactly the runs for these event names, and returns the id for each name.
-func (c *cluster) awaitRuns(output string, want []string) (ids map[string]string) {
+// awaitRuns waits until the outputs have exactly the runs for these event names, and returns the id for each name.
+func (c *cluster) awaitRuns(want []string) (ids map[string]string) {
 	c.Helper()
 	ids = make(map[string]string)
 	c.must(lab.Await(c.Context(), func(context.Context) error {
-		lines, err := lab.ReadLines(output)
+		plain, plainErr := lab.ReadLines(c.Output("plain"))
+		idempotent, idempotentErr := lab.ReadLines(c.Output("idempotent"))
+		if err := errors.Join(plainErr, idempotentErr); err != nil {
+			return err
+		}
 		var got []string
-		for _, line := range lines {
+		for _, line := range slices.Concat(plain, idempotent) {
 			name, id, _ := strings.Cut(line, " ")
 			got = append(got, name)
 			ids[name] = id
 		}
-		if err == nil && !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
-			err = fmt.Errorf("got the runs %q, want %q", got, want)
+		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+			return fmt.Errorf("got the runs %q, want %q", got, want)
 		}
-		return err
+		return nil
 	}))
 	return ids
 }
