@@ -53,6 +53,24 @@ func TestEmptySettingsGrantNothing(t *testing.T) {
 	}
 }
 
+func TestOnlyAnActionMayRunFor48Hours(t *testing.T) {
+	for _, test := range []struct {
+		action  string
+		timeout time.Duration
+		want    string
+	}{
+		{"dump", 48 * time.Hour, "<nil>"},
+		{"dump", 49 * time.Hour, "must be between 1s and 2 days"},
+		{"", 2 * time.Hour, "must be between 1s and 1h"},
+	} {
+		spec := Spec{Program: "/x", Settings: Settings{Timeout: test.timeout}}
+		spec.AgentActions.Direct = test.action
+		if _, err := (Config{Specs: []Spec{spec}}).withDefaults(); !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("action %q for %v: got %v, want %q", test.action, test.timeout, err, test.want)
+		}
+	}
+}
+
 func TestAllInvalidSettingsAreReported(t *testing.T) {
 	err := Settings{
 		Timeout: 2 * time.Hour, Concurrency: 33, Queue: 1000001, Memory: 1, Processes: -1, OpenFiles: 1, FileSize: 1, ScratchSize: 1, Input: "xml", Sandbox: "off",
