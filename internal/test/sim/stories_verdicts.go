@@ -79,6 +79,8 @@ func (s *step) leaveAfterFailure() {
 }
 
 // evictDuringWait evicts a host during its run. The command must not wait for that host until its limit.
+//
+// Past fault: If the eviction overtook the host's receipt, the command waited until memberlist declared the host dead.
 func (s *step) evictDuringWait() {
 	s.foundCluster(plainTraits(3, 1))
 	r, h := s.newRelease(byEvent, 0), s.members[2]
