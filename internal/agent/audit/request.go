@@ -17,6 +17,7 @@ type Request struct {
 	Client       string
 	Token        [16]byte
 	Origin       string // the node that the client has called
+	StoppedEvent string // id of the only event that a stop selects; usually empty
 
 	// Only the origin sets these fields.
 	Source  string   // address of the client
@@ -26,8 +27,8 @@ type Request struct {
 // DescribeQuery returns the request for a query. A query that stops a job has its own action, and the job's name.
 func DescribeQuery(name string, payload []byte, id [16]byte) Request {
 	if name == rpcauth.StopQuery {
-		job, _, _ := strings.Cut(string(payload), " ")
-		return Request{Action: "stop-job", Name: job, ID: id}
+		job, event, _ := strings.Cut(string(payload), " ")
+		return Request{Action: "stop-job", Name: job, ID: id, StoppedEvent: event}
 	}
 	return Request{Action: "query", Name: name, ID: id}
 }
@@ -41,6 +42,9 @@ func (r Request) Record() Record {
 	if r.Count > 1 {
 		record.Count = r.Count
 		record.Detail += fmt.Sprintf(" and %d more", r.Count-1)
+	}
+	if r.StoppedEvent != "" {
+		record.Detail += " for the event " + r.StoppedEvent
 	}
 	record.Detail += " through " + r.Origin
 	if r.Source != "" {

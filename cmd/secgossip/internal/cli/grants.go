@@ -14,6 +14,8 @@ func listNeededGrants(cmd *cobra.Command, args []string) []rpcauth.Grant {
 	switch {
 	case isName && command.NameVerb != "":
 		return []rpcauth.Grant{rpcauth.Grant(string(command.NameVerb) + args[0])}
+	case isName && pathOf(cmd) == "handlers runs":
+		return []rpcauth.Grant{rpcauth.EventGrant(args[0])}
 	case pathOf(cmd) == "evict" && cmd.Flags().Changed("list"):
 		return session.Commands["members"].Grants
 	}

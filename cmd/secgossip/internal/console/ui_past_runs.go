@@ -32,7 +32,8 @@ func ReadPastRuns(ctx context.Context, s *session.Session, host string) ui.Table
 	case err != nil:
 		table.Note = rpc.ErrorText(s.ExplainCallError(err))
 	case len(all.MissingNodes) > 0:
-		table.Note = "the past runs are unavailable because " + term.SafeText(host) + " has not answered"
+		table.Note = "the past runs are unavailable because " + term.SafeText(host) + " has not answered. " +
+			"If it is alive, its agent may need an upgrade"
 	case all.OmittedCount > 0:
 		table.Note = "the list is incomplete because the host has too many runs"
 	}
