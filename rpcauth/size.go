@@ -73,7 +73,7 @@ func CheckTokenSize(client pki.Name, grants []Grant) error {
 		}
 	}
 	if excess > 0 {
-		return fmt.Errorf("these %d grants make the token %d bytes too long", len(grants), excess)
+		return fmt.Errorf("these %d grants need a token of %d bytes, but the limit is %d", len(grants), size, size-excess)
 	}
 	return nil
 }
