@@ -32,6 +32,23 @@ func (s *step) cutPowerAfterStop() {
 	s.recoverCluster()
 }
 
+// listRunsOfFarHosts lists more runs than fit into a packet.
+//
+// Fault: the hosts had 3 s to answer. That was too short for the round trips of a long answer, so the command reported
+// healthy hosts as silent.
+func (s *step) listRunsOfFarHosts() {
+	t := plainTraits(3, 1)
+	t.roundTrip = time.Second
+	t.profile = "internet"
+	s.foundCluster(t)
+	at := s.members[0]
+	for range 10 {
+		s.fireEvent(s.admin, at, s.newEvent("purge", filter{}), waitDone)
+	}
+	s.listJobRuns(at, "purge")
+	s.recoverCluster()
+}
+
 // expectJobResults compares the sorted results of a report with want.
 func (s *step) expectJobResults(report jobReport, want ...string) {
 	var got []string
