@@ -168,6 +168,6 @@ func (g guestFleet) checkLayers() {
 			g.t.Errorf("the %s layer is %q, expected the use of Landlock to be %t", layer, state, g.hasLandlock)
 		}
 	}
-	g.run(0, "secgossip --timeout 2m query layers --node web-1",
-		`user\s+privileges\s+bounding set\s+limits\s+files\s+network\s+namespaces\n`)
+	observed := []string{"user", "privileges", "bounding set", "limits", "files", "network", "namespaces"}
+	g.run(0, "secgossip --timeout 2m query layers --node web-1", strings.Join(observed, `\s+web-1 \| `)+`\n`)
 }
