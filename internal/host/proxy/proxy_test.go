@@ -85,6 +85,7 @@ func FuzzSettingAndAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, setting, answer string) {
 		u, err := parseURL(setting)
 		if err == nil {
+			u.Host = "gate:1080" // an error may name the proxy, and the fuzzer can copy the password into that name
 			err = errors.Join(openHTTP(&cannedConn{answer: strings.NewReader(answer)}, u, "web:1"),
 				openSOCKS(&cannedConn{answer: strings.NewReader(answer)}, u, "web:1"))
 		}
