@@ -32,9 +32,24 @@ func TestTimeoutOfBuiltinQueriesGrowsWithTheCluster(t *testing.T) {
 			defer cancel()
 			c := &conversation{client: &Client{Timeout: tc.clientTimeout}, hasFixedTimeout: tc.hasFixedTimeout}
 			req := question.Outcome{IDs: []outcome.ID{{1}}, IsHeld: tc.isHeld}.Request()
-			got := c.extendTimeout(ctx, req, &secgossipv1.PrepareQueryResponse{Alive: tc.hosts}).Timeout
+			got := c.fitTimeout(ctx, req, &secgossipv1.PrepareQueryResponse{Alive: tc.hosts}).Timeout
 			if got != tc.want {
 				t.Errorf("%s: got %v, want %v", name, got, tc.want)
+			}
+		})
+	}
+}
+
+func TestLongTimeoutEndsBeforeTheDeadlineOfTheCaller(t *testing.T) {
+	const second = time.Second
+	for deadline, want := range map[time.Duration]time.Duration{time.Hour: 8 * second, 5 * second: 4 * second} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			defer cancel()
+			c := &conversation{client: &Client{Timeout: 10 * second}}
+			got := c.fitTimeout(ctx, question.Jobs{}.Request(), &secgossipv1.PrepareQueryResponse{Alive: 3}).Timeout
+			if got != want {
+				t.Errorf("with a deadline in %v: got %v, want %v", deadline, got, want)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ func (r Runs) Request() rpcauth.QueryRequest {
 	if err != nil {
 		return rpcauth.QueryRequest{}
 	}
-	return rpcauth.QueryRequest{Name: rpcauth.RunsQuery, Payload: payload, Nodes: r.Nodes, Timeout: DefaultTimeout}
+	return rpcauth.QueryRequest{Name: rpcauth.RunsQuery, Payload: payload, Nodes: r.Nodes, Timeout: listTimeout}
 }
 
 // ParseRuns returns the filter in the payload of a query with the name rpcauth.RunsQuery.

@@ -32,9 +32,9 @@ func (s *step) cutPowerAfterStop() {
 	s.recoverCluster()
 }
 
-// listRunsOfFarHosts lists more runs than fit into a packet.
+// listRunsOfFarHosts lists more runs than fit into a packet. A silent host must not use up a short --timeout.
 //
-// Fault: the hosts had 3 s to answer. That was too short for the round trips of a long answer, so the command reported
+// Fault: the hosts had 3 s to answer. That was too short for the round trips of a long answer, so commands reported
 // healthy hosts as silent.
 func (s *step) listRunsOfFarHosts() {
 	t := plainTraits(3, 1)
@@ -46,6 +46,21 @@ func (s *step) listRunsOfFarHosts() {
 		s.fireEvent(s.admin, at, s.newEvent("purge", filter{}), waitDone)
 	}
 	s.listJobRuns(at, "purge")
+	s.checkExitCode("handlers runs --node", s.callAgent(s.admin, at, "handlers", "runs", "--node", s.members[1].name), 0)
+	s.checkExitCode("handlers --all", s.callAgent(s.admin, at, "handlers", "--all"), 0)
+
+	deploy := s.values[0]
+	for range 20 {
+		s.changeValue(s.admin, at, deploy, "wait")
+	}
+	expectSilentHosts := func(timeout string, want ...string) {
+		var history struct{ Missing []string }
+		r := s.callAgent(s.admin, at, "get", "--history", deploy.name, "--timeout", timeout)
+		s.expectf(commandsWork, r.decodeJSON(&history) && slices.Equal(history.Missing, want),
+			"get --history: got %v, want the silent hosts %q", r, want)
+	}
+	expectSilentHosts("10s")
+	s.cutOffDuring(s.members[2], func() { expectSilentHosts("7s", s.members[2].name) })
 	s.recoverCluster()
 }
 
