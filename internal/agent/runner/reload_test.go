@@ -15,15 +15,12 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/test/loopback"
-	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // newReloadableNetwork returns a started agent whose next reload adds a handler with this program.
 func newReloadableNetwork(t *testing.T, program string) *fakeNetwork {
 	t.Helper()
-	if !canRun(t) {
-		missing.Skipf(t, "handlers cannot be confined here")
-	}
+	needConfinement(t)
 	h := newFakeNetwork(t)
 	h.runner.rereadSettings = func() (settings.Settings, error) {
 		return loopback.Settings("event-handler=member-failed="+program, "rpc-addr=127.0.0.1:1", "leave-on-terminate=true"), nil

@@ -15,7 +15,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/test/loopback"
-	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 // syncLog is a log buffer that is safe for concurrent use.
@@ -40,9 +39,7 @@ func (w *syncLog) String() string {
 // event.
 func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLog) {
 	t.Helper()
-	if !canRun(t) {
-		missing.Skipf(t, "handlers cannot be confined here")
-	}
+	needConfinement(t)
 	// The handler's user needs search permission on all parent folders, which t.TempDir does not give.
 	dir, err := os.MkdirTemp("", "supervised")
 	check(t, err)
