@@ -46,13 +46,13 @@ func watchAgent(b *testing.B) {
 	target := c.nodes[0]
 	c.joinNodes(target, *watchedMembers-1)
 
+	operator, err := client.Open(c.PathOf(keeper), target.RPC)
+	c.must(err)
+	defer operator.Close()
 	ctx, cancel := context.WithCancel(b.Context())
 	var firing sync.WaitGroup
 	defer firing.Wait()
 	defer cancel()
-	operator, err := client.Open(c.PathOf(keeper), target.RPC)
-	c.must(err)
-	defer operator.Close()
 	firing.Go(func() {
 		for tick := time.Tick(batchesEach); ctx.Err() == nil; <-tick {
 			for _, fired := range operator.FireAll(ctx, rpcauth.EventRequest{Name: "x", Payloads: make([][]byte, 10)}) {
