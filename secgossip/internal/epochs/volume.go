@@ -34,8 +34,8 @@ const (
 	maxCountedEpochAge = 1 << 26 * time.Second
 
 	// The acting keeper syncs with members whose last sync is older than staleSyncAge, with syncsPerRound
-	// members every KeeperCheckInterval. That covers 1,920 members in staleSyncAge, and the maximum of 4,096 in about
-	// twice that time.
+	// members in five of six KeeperCheckIntervals. That covers 1,600 members in staleSyncAge, and the maximum of 4,096 in
+	// 26 minutes.
 	staleSyncAge  = 10 * time.Minute
 	syncsPerRound = syncWorkers
 )
