@@ -50,6 +50,29 @@ func TestHostReportsAMissedEventInItsFirstRun(t *testing.T) {
 	}
 }
 
+// The host has asked for the old event in vain, and would not ask that member again for ten minutes. After the absence,
+// a stream arrives before any packet.
+func TestFirstStreamAfterAnAbsenceRevealsAMissedEvent(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		alice := c.client("alice", "event:*")
+		alice.fireFor(a, "old", 0)
+		time.Sleep(10 * time.Minute)
+		b := c.host("b").start().join(a)
+		time.Sleep(20 * time.Second)
+		c.isolate(b)
+		alice.fireFor(a, "purge", 0)
+		time.Sleep(6 * time.Minute)
+		c.net.Hold()
+		defer c.net.Release()
+		c.net.Heal()
+		b.join(a)
+		time.Sleep(time.Second / 2)
+		b.wantMissed("after the stream", "1 event expired while this host was down or cut off: purge by alice")
+	})
+}
+
 func TestWarningCountsThePayloadsThatAreStillMissed(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

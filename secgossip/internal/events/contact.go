@@ -13,8 +13,8 @@ const (
 	minContact = MissingAfter / 2
 )
 
-// contact tracks whether the summaries of members arrive. A node that is cut off must not skip a missing event,
-// because the members may still have it. The zero value has no contact.
+// contact tracks whether the summaries of members arrive, in packets or streams. A node that is cut off must not skip a
+// missing event, because the members may still have it. The zero value has no contact.
 type contact struct {
 	mu          sync.Mutex
 	first, last time.Time // arrivals since the latest silence
