@@ -69,7 +69,7 @@ func samples() []sample {
 		callSample(&EnrollmentList{All: raw}), callSample(&ImportIssued{}), callSample(&UsesRequest{ID: "invitation.1"}),
 		callSample(&TokenRequest{ID: "01"}), callSample(&LatestTokens{}), callSample(&TokenTerms{}),
 		callSample(&StoreIdentity{Certificate: raw, Credential: raw}),
-		callSample(&RenewClient{Answer: raw}),
+		callSample(new(RenewClient)), callSample(&StoreClient{Answer: raw}),
 	}
 }
 
@@ -164,7 +164,7 @@ func TestLimitsHoldForBothEnds(t *testing.T) {
 		&RunsRequest{Limit: MaxRuns + 1}, &RunsRequest{EventID: name},
 		&Invite{Raw: signed}, &Enroll{Raw: signed}, &Enroll{InUse: name}, &Renew{Raw: signed},
 		&EnrollmentList{All: make([]byte, maxPayload+1)}, &StoreIdentity{Bundle: make([]byte, maxBundle+1)},
-		&RenewClient{Answer: make([]byte, maxKeeperAnswerSize+1)},
+		&StoreClient{Answer: make([]byte, maxKeeperAnswerSize+1)},
 	} {
 		if _, err := encodeFrame(messageTypeName(m), 0, m, Runner.maxFrame()); !errors.Is(err, errOutOfBounds) {
 			t.Errorf("sending %d, %T: got %v, want %v", i, m, err, errOutOfBounds)

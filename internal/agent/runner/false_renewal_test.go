@@ -22,7 +22,7 @@ func TestNetworkProcessCannotOverwriteTheTokenOfTheHome(t *testing.T) {
 	check(t, err)
 	request.Token[len(request.Token)-ed25519.SignatureSize]++
 	answer := enroll.Answer{Chain: [][]byte{request.Certificate, request.Issuer}, Token: request.Token}
-	_, err = callRunner(t, h, &link.RenewClient{Answer: must(t)(answer.Append(nil))})
+	_, err = callRunner(t, h, &link.StoreClient{Answer: must(t)(answer.Append(nil))})
 	if after := must(t)(os.ReadFile(path)); string(after) != string(before) {
 		t.Error("the runner has written the forged token, want the former token")
 	}

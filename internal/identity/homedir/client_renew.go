@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -23,6 +24,8 @@ import (
 var ErrNotReplaceable = errors.New("cannot be replaced now")
 
 // ClientFiles is a lock on a client's files, which prevents other processes from renewing them at the same time.
+// A process must take the lock before it sends its request. If a keeper renews the same token twice, it concludes that
+// the client discards its renewals. It then reports the previous expiry.
 type ClientFiles struct {
 	home Home
 	lock *os.File
@@ -51,6 +54,19 @@ func LockClientFiles(c *Client) (*ClientFiles, error) {
 			c.home.filePath(fileClientCert), ErrNotReplaceable)
 	}
 	return &ClientFiles{c.home, lock}, nil
+}
+
+// lockRetryInterval is the pause between two attempts of AwaitClientFiles.
+const lockRetryInterval = 50 * time.Millisecond
+
+// AwaitClientFiles is like LockClientFiles, but waits up to timeout while another process holds the lock.
+func AwaitClientFiles(c *Client, timeout time.Duration) (*ClientFiles, error) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(lockRetryInterval) {
+		files, err := LockClientFiles(c)
+		if !errors.Is(err, syscall.EWOULDBLOCK) || !time.Now().Before(deadline) {
+			return files, err
+		}
+	}
 }
 
 // isIdentityReplaced reports whether the certificate on disk has a different key than c. That happens if the
