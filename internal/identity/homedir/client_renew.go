@@ -19,6 +19,13 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+const (
+	// ClientRenewalTimeout limits how long a node waits for a keeper while it holds the lock on its client's files.
+	ClientRenewalTimeout = 30 * time.Second
+	// lockRetryInterval is the pause between two attempts to take that lock.
+	lockRetryInterval = 50 * time.Millisecond
+)
+
 // ErrNotReplaceable is returned if a client's files are read-only, are locked by another process, or now
 // belong to another client.
 var ErrNotReplaceable = errors.New("cannot be replaced now")
@@ -33,7 +40,10 @@ type ClientFiles struct {
 
 // LockClientFiles locks the client's files for a renewal. Errors wrap ErrNotReplaceable. The functions in
 // this file are not methods, because the public package home exports Client.
-func LockClientFiles(c *Client) (*ClientFiles, error) {
+func LockClientFiles(c *Client) (*ClientFiles, error) { return AwaitClientFiles(c, 0) }
+
+// AwaitClientFiles is like LockClientFiles, but waits up to timeout while another process holds the lock.
+func AwaitClientFiles(c *Client, timeout time.Duration) (*ClientFiles, error) {
 	for _, name := range []string{fileClientToken, fileClientCert} {
 		path := c.home.filePath(name)
 		real, err := filepath.EvalSymlinks(path)
@@ -44,7 +54,7 @@ func LockClientFiles(c *Client) (*ClientFiles, error) {
 			return nil, fmt.Errorf("%q %w: %w", c.home.filePath(name), ErrNotReplaceable, err)
 		}
 	}
-	lock, err := lockFolder(c.home.clientFolder())
+	lock, err := c.home.Client().awaitLock(timeout)
 	if err != nil {
 		return nil, fmt.Errorf("%q %w: %w", c.home.filePath(fileClientCert), ErrNotReplaceable, err)
 	}
@@ -56,15 +66,12 @@ func LockClientFiles(c *Client) (*ClientFiles, error) {
 	return &ClientFiles{c.home, lock}, nil
 }
 
-// lockRetryInterval is the pause between two attempts of AwaitClientFiles.
-const lockRetryInterval = 50 * time.Millisecond
-
-// AwaitClientFiles is like LockClientFiles, but waits up to timeout while another process holds the lock.
-func AwaitClientFiles(c *Client, timeout time.Duration) (*ClientFiles, error) {
+// awaitLock locks the client's folder. It waits up to timeout while another process holds the lock.
+func (cd ClientDir) awaitLock(timeout time.Duration) (*os.File, error) {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(lockRetryInterval) {
-		files, err := LockClientFiles(c)
+		lock, err := lockFolder(cd.home.clientFolder())
 		if !errors.Is(err, syscall.EWOULDBLOCK) || !time.Now().Before(deadline) {
-			return files, err
+			return lock, err
 		}
 	}
 }

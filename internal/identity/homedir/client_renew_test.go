@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/secgossip/secgossip/keyring"
@@ -154,4 +155,18 @@ func TestClientRejectsIdentityOfAnotherClient(t *testing.T) {
 	if _, err := withRenewedIdentity(alice, chain, othersToken, now); err == nil || !strings.Contains(err.Error(), "operator") {
 		t.Errorf("the token of another client: got %v", err)
 	}
+}
+
+// After a theft, the running agent may hold the lock while it waits in vain for a keeper.
+func TestReplacementOfAClientOutlastsARenewal(t *testing.T) {
+	client := copyOf(t, homes(t).client).Client()
+	synctest.Test(t, func(t *testing.T) {
+		lock, err := client.awaitLock(0)
+		mustSucceed(t, err)
+		if err := client.retireClient(); err == nil || !strings.Contains(err.Error(), "may be renewing") {
+			t.Fatalf("while the lock stays taken: got %v, want a refusal", err)
+		}
+		time.AfterFunc(ClientRenewalTimeout, func() { lock.Close() })
+		mustSucceed(t, client.retireClient())
+	})
 }

@@ -46,15 +46,25 @@ func (cd ClientDir) retireClient() error {
 		return nil
 	}
 	// Take the lock, because a concurrent renewal would write the old certificate into the new folder.
-	lock, err := Home(cd.home.clientFolder()).Lock()
+	lock, err := cd.lockAfterRenewal()
 	if err != nil {
-		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", cd.home.clientFolder(), err)
+		return err
 	}
 	defer lock.Close()
 	if err := os.RemoveAll(cd.home.rawPath(dirFormerClient)); err != nil {
 		return err
 	}
 	return os.Rename(cd.home.clientFolder(), cd.home.rawPath(dirFormerClient))
+}
+
+// lockAfterRenewal locks the client's folder. It outlasts a renewal by the running agent, which may wait in vain for a
+// keeper after a theft.
+func (cd ClientDir) lockAfterRenewal() (*os.File, error) {
+	lock, err := cd.awaitLock(ClientRenewalTimeout + 5*time.Second)
+	if err != nil {
+		return nil, fmt.Errorf("cannot lock %s, which another process may be renewing: %s", cd.home.clientFolder(), err)
+	}
+	return lock, nil
 }
 
 // certifyClient makes this home's client a valid administrator. The name and the agents stay, and so does the key
@@ -81,9 +91,9 @@ func (cd ClientDir) certifyClient(root *pki.Authority, hasNewKey bool, now time.
 
 // updateClient stores trust lists, and then replaces the files of this home's client that fill has written to a draft.
 func (cd ClientDir) updateClient(bundle []byte, lists [][]byte, fill func(draft draftHome) error) error {
-	lock, err := Home(cd.home.clientFolder()).Lock()
+	lock, err := cd.lockAfterRenewal()
 	if err != nil {
-		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", cd.home.clientFolder(), err)
+		return err
 	}
 	defer lock.Close()
 	return cd.home.withDraft(func(draft draftHome) error {
