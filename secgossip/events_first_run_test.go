@@ -5,15 +5,41 @@ import (
 	"time"
 )
 
-// A host that has never restarted is cut off until an event has expired.
+// absence describes how a host that has never restarted is cut off until an event has expired.
+type absence struct {
+	hasOldEvents    bool // the origin has fired events before the host's first start
+	restartsOrigin  bool
+	firesOnReturn   bool // a later event reaches the host before the logs of members
+	absenceDuration time.Duration
+}
+
+// cutOffHost starts the origin a and the host b, and fires the event "purge". On return, b is still cut off.
+func (story absence) cutOffHost(c *cluster) (a, b *host) {
+	a = c.host("a").start()
+	alice := c.client("alice", "event:*")
+	if story.hasOldEvents {
+		alice.fireFor(a, "old", 0)
+		time.Sleep(10 * time.Minute)
+	}
+	b = c.host("b").start().join(a)
+	time.Sleep(20 * time.Second)
+	if story.restartsOrigin {
+		a.stop()
+		a.start()
+		c.settle()
+	}
+	c.isolate(b)
+	alice.fireFor(a, "purge", 0)
+	time.Sleep(story.absenceDuration)
+	if story.firesOnReturn {
+		alice.fireFor(a, "later", 0)
+	}
+	return a, b
+}
+
 func TestHostReportsAMissedEventInItsFirstRun(t *testing.T) {
 	skipIfShort(t)
-	for name, story := range map[string]struct {
-		hasOldEvents    bool // the origin has fired events before the host's first start
-		restartsOrigin  bool
-		firesOnReturn   bool // a later event reaches the host before the logs of members
-		absenceDuration time.Duration
-	}{
+	for name, story := range map[string]absence{
 		"first event of the origin":    {absenceDuration: 10 * time.Minute},
 		"new run of the origin":        {restartsOrigin: true, absenceDuration: 10 * time.Minute},
 		"later event arrives first":    {firesOnReturn: true, absenceDuration: 10 * time.Minute},
@@ -23,25 +49,7 @@ func TestHostReportsAMissedEventInItsFirstRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
-				a := c.host("a").start()
-				alice := c.client("alice", "event:*")
-				if story.hasOldEvents {
-					alice.fireFor(a, "old", 0)
-					time.Sleep(10 * time.Minute)
-				}
-				b := c.host("b").start().join(a)
-				time.Sleep(20 * time.Second)
-				if story.restartsOrigin {
-					a.stop()
-					a.start()
-					c.settle()
-				}
-				c.isolate(b)
-				alice.fireFor(a, "purge", 0)
-				time.Sleep(story.absenceDuration)
-				if story.firesOnReturn {
-					alice.fireFor(a, "later", 0)
-				}
+				_, b := story.cutOffHost(c)
 				c.net.Heal()
 				time.Sleep(3 * time.Minute)
 				b.wantMissed("after its return", "1 event expired while this host was down or cut off: purge by alice")
@@ -55,15 +63,7 @@ func TestHostReportsAMissedEventInItsFirstRun(t *testing.T) {
 func TestFirstStreamAfterAnAbsenceRevealsAMissedEvent(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a := c.host("a").start()
-		alice := c.client("alice", "event:*")
-		alice.fireFor(a, "old", 0)
-		time.Sleep(10 * time.Minute)
-		b := c.host("b").start().join(a)
-		time.Sleep(20 * time.Second)
-		c.isolate(b)
-		alice.fireFor(a, "purge", 0)
-		time.Sleep(6 * time.Minute)
+		a, b := absence{hasOldEvents: true, absenceDuration: 6 * time.Minute}.cutOffHost(c)
 		c.net.Hold()
 		defer c.net.Release()
 		c.net.Heal()

@@ -10,7 +10,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
@@ -19,12 +18,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-const (
-	// ClientRenewalTimeout limits how long a node waits for a keeper while it holds the lock on its client's files.
-	ClientRenewalTimeout = 30 * time.Second
-	// lockRetryInterval is the pause between two attempts to take that lock.
-	lockRetryInterval = 50 * time.Millisecond
-)
+// ClientRenewalTimeout limits how long a node waits for a keeper while it holds the lock on its client's files.
+const ClientRenewalTimeout = 30 * time.Second
 
 // ErrNotReplaceable is returned if a client's files are read-only, are locked by another process, or now
 // belong to another client.
@@ -54,7 +49,7 @@ func AwaitClientFiles(c *Client, timeout time.Duration) (*ClientFiles, error) {
 			return nil, fmt.Errorf("%q %w: %w", c.home.filePath(name), ErrNotReplaceable, err)
 		}
 	}
-	lock, err := c.home.Client().awaitLock(timeout)
+	lock, err := awaitFolderLock(c.home.clientFolder(), timeout)
 	if err != nil {
 		return nil, fmt.Errorf("%q %w: %w", c.home.filePath(fileClientCert), ErrNotReplaceable, err)
 	}
@@ -64,16 +59,6 @@ func AwaitClientFiles(c *Client, timeout time.Duration) (*ClientFiles, error) {
 			c.home.filePath(fileClientCert), ErrNotReplaceable)
 	}
 	return &ClientFiles{c.home, lock}, nil
-}
-
-// awaitLock locks the client's folder. It waits up to timeout while another process holds the lock.
-func (cd ClientDir) awaitLock(timeout time.Duration) (*os.File, error) {
-	for deadline := time.Now().Add(timeout); ; time.Sleep(lockRetryInterval) {
-		lock, err := lockFolder(cd.home.clientFolder())
-		if !errors.Is(err, syscall.EWOULDBLOCK) || !time.Now().Before(deadline) {
-			return lock, err
-		}
-	}
 }
 
 // isIdentityReplaced reports whether the certificate on disk has a different key than c. That happens if the

@@ -161,7 +161,7 @@ func TestClientRejectsIdentityOfAnotherClient(t *testing.T) {
 func TestReplacementOfAClientOutlastsARenewal(t *testing.T) {
 	client := copyOf(t, homes(t).client).Client()
 	synctest.Test(t, func(t *testing.T) {
-		lock, err := client.awaitLock(0)
+		lock, err := lockFolder(client.home.clientFolder())
 		mustSucceed(t, err)
 		if err := client.retireClient(); err == nil || !strings.Contains(err.Error(), "may be renewing") {
 			t.Fatalf("while the lock stays taken: got %v, want a refusal", err)

@@ -60,7 +60,7 @@ func (cd ClientDir) retireClient() error {
 // lockAfterRenewal locks the client's folder. It outlasts a renewal by the running agent, which may wait in vain for a
 // keeper after a theft.
 func (cd ClientDir) lockAfterRenewal() (*os.File, error) {
-	lock, err := cd.awaitLock(ClientRenewalTimeout + 5*time.Second)
+	lock, err := awaitFolderLock(cd.home.clientFolder(), ClientRenewalTimeout+5*time.Second)
 	if err != nil {
 		return nil, fmt.Errorf("cannot lock %s, which another process may be renewing: %s", cd.home.clientFolder(), err)
 	}

@@ -19,22 +19,12 @@ const lockTimeout = time.Second
 // and journal. It locks the folder itself and writes no file. The lock is released when the returned file is
 // closed or the process exits.
 func (h Home) Lock() (*os.File, error) {
-	folder, err := os.Open(string(h))
-	if err != nil {
-		return nil, err
-	}
 	// Retry briefly. If an agent is killed while it forks, the child holds the lock until it executes a
 	// program or exits.
-	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 100) {
-		err = syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Now().After(deadline) {
-			break
-		}
+	folder, err := awaitFolderLock(string(h), lockTimeout)
+	if err == nil || errors.As(err, new(*os.PathError)) { // an error of os.Open already names the home
+		return folder, err
 	}
-	if err == nil {
-		return folder, nil
-	}
-	folder.Close()
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = fmt.Errorf("%w %s", ErrLocked, h)
 		if pid := h.LockedBy(); pid != "" {
