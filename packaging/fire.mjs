@@ -1,4 +1,4 @@
-// Fires one event with Node's standard library: node fire.mjs HOME NODE HOST PORT NAME < PAYLOAD
+// Fires one event with the standard library of Node.js 26: node fire.mjs HOME NODE HOST PORT NAME < PAYLOAD
 import { createHash, createPublicKey, randomBytes, sign, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { request } from "node:https";

@@ -18,12 +18,14 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version-file: go.mod # its toolchain, a patch of Go 1.27
           cache: false
       - name: Check that the tag matches the version
         run: test "v$(make -s version)" = "$GITHUB_REF_NAME"
+      - name: Check that Go is the version for releases
+        run: test "$(go env GOVERSION)" = "$(make -s release-go)"
       - name: Build the packages
-        run: GOTOOLCHAIN=$(make -s release-go) make package
+        run: make package
       - name: Attest the packages
         uses: actions/attest@v4
         with:

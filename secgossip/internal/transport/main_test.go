@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -20,7 +19,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	memnet.OneProcessor()
 	transport.NewChecker = newChecker
 	os.Exit(m.Run())
 }
