@@ -131,18 +131,20 @@ func TestQueriesAboutAJobNeedItsGrant(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	for grant, allowed := range map[Grant][]string{
-		"event:dump": {JobsQuery, StopQuery}, "admin": {JobsQuery, StopQuery}, "monitor": {JobsQuery},
-		"event:deploy": nil, "query:*": nil,
+		"event:dump": {JobsQuery, StopQuery, DismissQuery}, "admin": {JobsQuery, StopQuery, DismissQuery},
+		"monitor": {JobsQuery}, "event:deploy": nil, "query:*": nil,
 	} {
-		for _, name := range []string{JobsQuery, StopQuery} {
-			raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) {
-				r.Name, r.Payload = name, []byte("dump "+strings.Repeat("0", 32))
-			})
-			_, err := v.VerifyQuery(raw, start)
-			if !slices.Contains(allowed, name) {
-				wantError(t, name+" with "+string(grant), err, ErrGrant)
-			} else if err != nil {
-				t.Errorf("%s with %q: got %v, expected no error", name, grant, err)
+		for _, name := range []string{JobsQuery, StopQuery, DismissQuery} {
+			for _, payload := range []string{"dump " + strings.Repeat("0", 32), "user:dump,member-join=/bin/dump"} {
+				raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) {
+					r.Name, r.Payload = name, []byte(payload)
+				})
+				_, err := v.VerifyQuery(raw, start)
+				if !slices.Contains(allowed, name) {
+					wantError(t, name+" with "+string(grant), err, ErrGrant)
+				} else if err != nil {
+					t.Errorf("%s %s with %q: got %v, expected no error", name, payload, grant, err)
+				}
 			}
 		}
 	}

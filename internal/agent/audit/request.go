@@ -17,18 +17,26 @@ type Request struct {
 	Client       string
 	Token        [16]byte
 	Origin       string // the node that the client has called
-	StoppedEvent string // id of the only event that a stop selects; usually empty
+	StoppedEvent string // id of the only event that a stop or a dismissal selects; usually empty
 
 	// Only the origin sets these fields.
 	Source  string   // address of the client
 	Targets []string // names and tag filters; empty for all hosts
 }
 
-// DescribeQuery returns the request for a query. A query that stops a job has its own action, and the job's name.
+// IsAuditedQuery reports whether a query can change a host. Most built-in queries only read.
+func IsAuditedQuery(name string) bool {
+	return !strings.HasPrefix(name, "_") || name == rpcauth.StopQuery || name == rpcauth.DismissQuery
+}
+
+// DescribeQuery returns the request for a query. A stop and a dismissal have their own actions, and the job's name.
 func DescribeQuery(name string, payload []byte, id [16]byte) Request {
-	if name == rpcauth.StopQuery {
-		job, event, _ := strings.Cut(string(payload), " ")
+	job, event, _ := strings.Cut(string(payload), " ")
+	switch name {
+	case rpcauth.StopQuery:
 		return Request{Action: "stop-job", Name: job, ID: id, StoppedEvent: event}
+	case rpcauth.DismissQuery:
+		return Request{Action: "dismiss-job", Name: job, ID: id, StoppedEvent: event}
 	}
 	return Request{Action: "query", Name: name, ID: id}
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -45,9 +46,11 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 	return keys
 }
 
-// applyProgress stores the missed events, and then acknowledges the released events.
+// applyProgress acknowledges the released events, and wakes the waits.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
-	r.missedEvents.forward(m.MissedEvents)
+	if m.HasClearedWarning {
+		pace.WakeLoop(r.clearedWarnings)
+	}
 	if len(m.ReleasedEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
 	}

@@ -48,7 +48,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	}{
 		{link.Handler{}, "", ""},
 		{link.Handler{Problem: slow, Failures: failing}, "is degraded: it creeps", "hurry"},
-		{link.Handler{Failures: failing}, "failed for user:deploy at ", "`. Fix the cause and try again"},
+		{link.Handler{Failures: failing}, "failed for user:deploy at ", "To list the failed events"},
 		{
 			link.Handler{Record: &secgossipv1.Handler{Filters: []string{"set:deploy", "user:deploy"}}, Failures: failing},
 			"failed for user:deploy at ", "roll back with `secgossip set --wait deploy OLD-VALUE`",
@@ -58,9 +58,16 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 				Record:   &secgossipv1.Handler{Filters: []string{"set:greet", "user:greet"}},
 				Failures: []link.Failure{{Event: "user:greet", Reason: "exit code 3"}},
 			},
-			"failed for user:greet at ", "`. Fix the cause and try again",
+			"failed for user:greet at ", "To list the failed events",
 		},
 		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "what was denied"},
+		{
+			link.Handler{
+				Record:   &secgossipv1.Handler{Name: "actions/dump"},
+				Failures: []link.Failure{{Event: "user:dump", IsInterrupted: true}},
+			},
+			"was interrupted for user:dump at ", "`secgossip handlers dismiss dump`",
+		},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "left 7 events unhandled", "`queue`"},
 		{
 			link.Handler{Record: &secgossipv1.Handler{Action: true, Dropped: 7}, LastDropped: now.UnixMicro()},

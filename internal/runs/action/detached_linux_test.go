@@ -44,7 +44,7 @@ func TestNextAgentGetsTheResultOfADetachedAction(t *testing.T) {
 		}
 		before := time.Now()
 		proceed()
-		got, end := a.AwaitDetached(t.Context())
+		got, end := a.AwaitDetached(t.Context(), nil)
 		if got.Outcome != want.Outcome || got.Ending != want.Ending || end.Before(before) {
 			t.Errorf("%s: got %+v at %v, want %+v after %v", line, got, end, want, before)
 		}
@@ -53,9 +53,9 @@ func TestNextAgentGetsTheResultOfADetachedAction(t *testing.T) {
 
 func TestNextAgentCanStopADetachedAction(t *testing.T) {
 	a, _ := leaveToService(t, "true")
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(ErrCancelled)
-	if got, _ := a.AwaitDetached(ctx); got.Outcome.Problem != errServiceStopped.Error() {
-		t.Errorf("got %+v, want %v", got, errServiceStopped)
+	stop := make(chan struct{})
+	close(stop)
+	if got, _ := a.AwaitDetached(t.Context(), stop); got.Outcome.Problem != errServiceStopped.Error() || got.IsKilled {
+		t.Errorf("got %+v, want %v without a kill", got, errServiceStopped)
 	}
 }

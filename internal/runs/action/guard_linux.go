@@ -51,7 +51,12 @@ func (a Action) runGuarded(ctx context.Context, cmd *exec.Cmd, readers ...*os.Fi
 	}
 	guard.watchJob(cmd.Process.Pid)
 	fmt.Fprintln(gate)
-	return cmd.Wait()
+	err = cmd.Wait()
+	if cmd.ProcessState != nil && !cmd.ProcessState.Exited() {
+		// A signal has ended the shell. The rest of its job must not overlap with the next run.
+		terminateJob(cmd.Process.Pid, CleanupTime, a.Kill)
+	}
+	return err
 }
 
 // startGuard starts a guard. For an action with a user, it first waits for the lock. The caller must call stopGuard.
@@ -96,6 +101,9 @@ func killJob(pid string) error {
 	if err != nil || leader <= 1 {
 		return fmt.Errorf("%q is not the process of an action", pid)
 	}
-	signalGroups(listJobGroups(leader), syscall.SIGKILL)
+	if !canListProcesses() {
+		return syscall.Kill(-leader, syscall.SIGKILL)
+	}
+	newJob(leader).killProcesses()
 	return nil
 }

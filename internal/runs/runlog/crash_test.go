@@ -60,7 +60,7 @@ func (m *crashModel) applyStep() {
 		m.log.End(job.ref, Result{State: job.result})
 		job.ref = Ref{}
 	default:
-		check(m, m.log.Begin(job.ref, false))
+		check(m, m.log.Begin(job.ref, false, false))
 		m.synced = readLines(m, m.folder)
 		job.starts++
 	}

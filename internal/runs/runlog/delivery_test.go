@@ -72,7 +72,7 @@ func TestChangedSettingsRunNoJobTwice(t *testing.T) {
 			folder, d := t.TempDir(), newEvent(1)
 			l := startLog(t, folder)
 			ref := deliverTo(l, d, "app", "cache")[0]
-			check(t, l.Begin(ref, false))
+			check(t, l.Begin(ref, false, false))
 			l.End(ref, Result{State: Done})
 			check(t, l.Close())
 			l = openLog(t, folder)
@@ -95,7 +95,7 @@ func TestEventIsNeededExactlyAsLongAsAJobMayStart(t *testing.T) {
 		}
 		ref := deliverTo(l, d, "app")[0]
 		checkNeed("queued", true)
-		check(t, l.Begin(ref, isIdempotent))
+		check(t, l.Begin(ref, isIdempotent, false))
 		checkNeed("begun", true)
 		l.Launch(ref)
 		checkNeed("launched", isIdempotent)

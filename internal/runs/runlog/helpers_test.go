@@ -19,14 +19,14 @@ func check(t testing.TB, err error) {
 
 // openLog opens the records of a host whose agent has run before, and writes nothing.
 func openLog(t testing.TB, folder string) *Log {
-	l := Open(Config{Folder: folder, HasRunBefore: true})
+	l := Open(Config{Folder: folder, HasRunBefore: true, BootID: "first"})
 	t.Cleanup(func() { l.Close() })
 	return l
 }
 
 // startLog returns the records of a new host.
 func startLog(t testing.TB, folder string) *Log {
-	l := Open(Config{Folder: folder})
+	l := Open(Config{Folder: folder, BootID: "first"})
 	t.Cleanup(func() { l.Close() })
 	check(t, l.Sync())
 	return l
@@ -61,7 +61,7 @@ func runJob(t testing.TB, l *Log, d Delivery, name string, result State) {
 	if ref == (Ref{}) {
 		t.Fatalf("event %s: got no job, want a queued job", d.ID)
 	}
-	check(t, l.Begin(ref, false))
+	check(t, l.Begin(ref, false, false))
 	l.End(ref, Result{State: result, End: time.Now()})
 }
 

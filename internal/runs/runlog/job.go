@@ -15,8 +15,9 @@ var ErrEnded = errors.New("the job has already begun or ended")
 // maxReason limits Job.Reason, in bytes.
 const maxReason = 160
 
-// Begin records the start of a job. If it returns nil, the start is on disk, and the program may start.
-func (l *Log) Begin(ref Ref, isIdempotent bool) error {
+// Begin records the start of a job. If it returns nil, the start is on disk, and the program may start. holdsInput
+// becomes Job.HoldsInput.
+func (l *Log) Begin(ref Ref, isIdempotent, holdsInput bool) error {
 	if ref == (Ref{}) {
 		return nil
 	}
@@ -28,6 +29,7 @@ func (l *Log) Begin(ref Ref, isIdempotent bool) error {
 		if job.State.IsWaiting() {
 			hasBegun = true
 			job.CanRepeat = isIdempotent && job.State == Queued
+			job.HoldsInput = holdsInput
 			job.waitedAs = job.State
 			job.State = Begun
 			job.Begin = time.Now().UnixMilli()
@@ -64,6 +66,7 @@ func (l *Log) Withdraw(ref Ref) {
 		job.isLaunched = false
 		if job.State == Queued {
 			job.Begin = 0
+			job.HoldsInput = false
 		}
 	})
 }
@@ -114,6 +117,22 @@ func (l *Log) Drop(ref Ref, state State, refusal Refusal, reason string) {
 			job.Reason = shortenReason(reason)
 		}
 	})
+}
+
+// Unqueue records that a client has stopped a job, unless the job has begun.
+func (l *Log) Unqueue(ref Ref, client string) {
+	l.changeJob(ref, func(job *Job) {
+		if job.State.IsWaiting() {
+			job.stopWaiting(client)
+		}
+	})
+}
+
+// stopWaiting ends a waiting job. If its first attempt has begun, the job counts as interrupted, but not as undone.
+func (j *Job) stopWaiting(client string) {
+	j.IsSettled = j.State == Requeued
+	j.deny(Stopped)
+	j.Reason = "removed from the queue by " + client
 }
 
 // Resume marks an interrupted job as running again, because its action has outlived the previous agent.

@@ -31,11 +31,30 @@ func TestStoredFormatStaysTheSame(t *testing.T) {
 	for _, state := range []State{Queued, Requeued, Stopped, Interrupted, Unknown, Removed, Expired, Stalled} {
 		want[3].Jobs = append(want[3].Jobs, Job{State: state})
 	}
+	checkStoredLines(t, "testdata/format1", want)
+}
+
+// Each later release must also read testdata/format1-undone. It has the fields for stops and undone events.
+func TestStoredStopsAndUndoneEventsStayTheSame(t *testing.T) {
+	selector := outcome.JobSelector{Name: "dump", EventID: "0a"}
+	checkStoredLines(t, "testdata/format1-undone", []line{
+		{Header: &header{Format: 1, Since: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), AliveAt: 1, BootID: "b"}},
+		{Stop: &Stop{JobSelector: selector, LTime: 2, Client: "alice", ClientKey: [32]byte{3}, IsAdmin: true}},
+		{Record: Record{ID: "0a", Input: &outcome.Input{Payload: []byte("v1"), HasNewline: true}, Jobs: []Job{
+			{State: Failed, IsRelease: true, IsSettled: true, IsDismissed: true, HoldsInput: true},
+			{State: Dropped, Refusal: RefusedQueue},
+		}}},
+		{Record: Record{ID: "0b", Input: &outcome.Input{Digest: "0c"}}},
+	})
+}
+
+func checkStoredLines(t *testing.T, path string, want []line) {
+	t.Helper()
 	var written []byte
 	for _, next := range want {
 		written = appendLine(written, int64(len(written)), next)
 	}
-	stored, err := os.ReadFile("testdata/format1")
+	stored, err := os.ReadFile(path)
 	check(t, err)
 	if !bytes.Equal(written, stored) {
 		t.Errorf("got\n%s\nwant\n%s", written, stored)

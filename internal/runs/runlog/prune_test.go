@@ -75,7 +75,7 @@ func TestPrunedRunDoesNotBecomeAMissedEvent(t *testing.T) {
 		l = openLog(t, folder)
 		checkStates(t, l, done)
 		for want, d := range map[State]Delivery{Unknown: done, Expired: missed} {
-			l.Deny(d, []Candidate{{Name: "app"}}, Expired)
+			l.Deny(d, []Candidate{{Name: "app"}}, Expired, "")
 			checkStates(t, l, d, want)
 		}
 	})

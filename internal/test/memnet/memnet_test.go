@@ -247,7 +247,7 @@ func TestTrafficIncludesLostData(t *testing.T) {
 		mustSend(t, mustListenPacket(t, n.Host(addrA)), addrB, "datagram")
 		dialled, _ := mustConnect(t, n.Host(addrA), n.Host(addrB))
 		mustWrite(t, dialled, "stream")
-		if got, want := n.Traffic(), (Traffic{Datagrams: 1, Bytes: 14}); got != want {
+		if got, want := n.Traffic(), (Traffic{Datagrams: 1, Bytes: 14, StreamBytes: 6}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})

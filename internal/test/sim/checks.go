@@ -22,7 +22,7 @@ var randomChecks = []string{
 	"accepted events run", "events run at most once", "events run in order", "events run only on selected hosts",
 	"refused events do not run", "payloads arrive unchanged", "results are true", "results last",
 	"outcomes count each run once", runsAreNotDenied, "waits report finished runs",
-	jobResultsAreTrue, stopsEndRuns, stopsNeedTheOwner, stoppedStayStopped,
+	jobResultsAreTrue, stopsEndRuns, stopsNeedTheOwner, stoppedStayStopped, dismissalsEndWarnings,
 
 	"values need a keeper", "values reach each host", "values find their handlers", "values run in order",
 	"only accepted values run", "completed values do not run again", "states of values are true",

@@ -27,7 +27,7 @@ const (
 	eventHeldUp    excuse = "order.md: for a missing event or payload, and then continues without it."
 	payloadIsLate  excuse = "delivery.md: The event itself is delivered when its payload arrives."
 	eventReplaced  excuse = "order.md: A replaced event counts as `not run`."
-	jobIsStopped   excuse = "status.md: a stopped run is `failed`, and a removed event is `not run`."
+	jobIsStopped   excuse = "status.md: a stopped run is `stopped`, and a removed event is `not run`."
 	originIsLost   excuse = "event.md: An agent may confirm an event and fail before any other host has it."
 	tagsAreLarge   excuse = "handlers.md: a member's tags or address changed, or its large tags arrived"
 	runIsRepeated  excuse = "set.md: The agent retries a failed or interrupted run"

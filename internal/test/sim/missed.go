@@ -24,11 +24,11 @@ func (h *host) mayHaveMissedEvent() bool {
 	})
 }
 
-// reportsMissed reports whether `status` warns that a host has missed an event, or a coalescing event may
-// have cleared the warning about e.
+// reportsMissed reports whether `status` warns that a host has missed or dropped an event. It also returns true if a
+// coalescing event or a dismissal may have cleared the warning about e.
 func (w *world) reportsMissed(h *host, e *event) bool {
 	report, _ := w.askStatus(h)
-	return w.hasReplacement(h, e) || slices.ContainsFunc(report.Warnings, func(found warning) bool {
-		return found.isAbout(h, h) && (found.Code == "events-expired" || found.Code == "events-lost")
+	return w.hasReplacement(h, e) || w.mayBeDismissed(e.name, e.firedAt) || slices.ContainsFunc(report.Warnings, func(found warning) bool {
+		return found.isAbout(h, h) && slices.Contains([]string{"events-expired", "events-dropped", "events-lost"}, found.Code)
 	})
 }

@@ -34,7 +34,7 @@ func (w *world) checkReportedStates(r *release) {
 			isTrue = r.hasRun(h, stateDone)
 		case stateFailed:
 			isTrue, e = r.hasRun(h, stateFailed), cmp.Or(h.excuseAgent(r.begunAt), h.excuseDisk(r.begunAt))
-		case stateNotRun:
+		case stateNotRun, stateStopped:
 			isTrue, e = w.mayBeOvertaken(r), r.excuseHost(h)
 		case stateOff, stateNoAnswer, "not received":
 			isTrue, e = false, r.excuseHost(h)

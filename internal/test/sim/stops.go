@@ -32,6 +32,8 @@ type stopRequest struct {
 	client  *client
 	isAdmin bool
 
+	origin     *host
+	begunAt    time.Time
 	expiresAt  time.Time           // no host accepts the request later
 	answeredAt map[*host]time.Time // the end of the command, for each host that has answered
 }
@@ -55,28 +57,46 @@ func (q *stopRequest) selects(e *event, h *host) bool {
 
 func (q *stopRequest) isAllowedFor(e *event) bool { return q.isAdmin || q.client == e.client }
 
+// mustCover reports whether the Lamport time of the request is surely above that of an event. The request's agent has
+// accepted such an event before the command began.
+func (q *stopRequest) mustCover(e *event) bool {
+	return e.id != "" && e.origin == q.origin && !e.acceptedAt.After(q.begunAt) &&
+		!q.origin.hadTrouble(down|wrongClock, e.firedAt) && !q.client.hadTrouble(wrongClock, e.firedAt)
+}
+
+// mayCover reports whether the Lamport time of the request may be above that of an event. An agent that has not seen the
+// request can give a later event a lower time, if the clocks differ.
+func (q *stopRequest) mayCover(e *event) bool {
+	w := q.origin.world
+	seenAt, isSeen := q.answeredAt[e.origin]
+	if !isSeen && w.hadTrouble(skewedClock|wrongClock, q.begunAt.Add(-2*maxSkew)) {
+		return e.firedAt.Before(q.expiresAt)
+	}
+	return !e.firedAt.After(cmp.Or(seenAt, q.expiresAt.Add(-maxStopDelay)))
+}
+
 // mayBeStoppedOn reports whether a client may have stopped the jobs of the event on a host.
 func (e *event) mayBeStoppedOn(h *host) bool {
 	return slices.ContainsFunc(h.world.stops, func(q *stopRequest) bool {
-		return q.selects(e, h) && q.isAllowedFor(e) && e.firedAt.Before(cmp.Or(q.answeredAt[h], q.expiresAt))
+		return q.selects(e, h) && q.isAllowedFor(e) && q.mayCover(e)
 	})
 }
 
 // stopRandomJob fires some events, and stops their job while they run, wait or have just ended.
 func (s *step) stopRandomJob() {
-	c, slowHost := s.pickClient(), s.pickHost()
+	c, slowHost, at := s.pickClient(), s.pickHost(), s.pickAgent()
 	q := &stopRequest{name: pick(s, "purge", "work", "again"), client: pick(s, c, s.pickClient())}
 	q.filter.node = pick(s, "", "", slowHost.name)
 	for range 1 + s.IntN(3) {
 		e := s.newEvent(q.name, filter{})
 		e.slowHost = slowHost
-		s.fireEvent(c, s.pickAgent(), e, waitNone)
+		s.fireEvent(c, pick(s, at, s.pickAgent()), e, waitNone)
 		if e.id != "" && s.oneIn(4) {
 			q.event = e
 		}
 	}
 	time.Sleep(s.upTo(pick(s, 100*time.Millisecond, time.Second, slowRun)))
-	s.stopJob(s.pickAgent(), q)
+	s.stopJob(at, q)
 	if s.oneIn(2) {
 		s.listJobRuns(s.pickAgent(), q.name)
 	}
@@ -85,6 +105,7 @@ func (s *step) stopRandomJob() {
 // stopJob runs `handlers stop`, checks the report and returns it.
 func (s *step) stopJob(at *host, q *stopRequest) (report jobReport) {
 	q.isAdmin = q.client == s.admin
+	q.origin, q.begunAt = at, time.Now()
 	q.expiresAt = time.Now().Add(maxStopDelay)
 	q.answeredAt = make(map[*host]time.Time)
 	s.stops = append(s.stops, q)
@@ -125,7 +146,10 @@ func (w *world) checkStoppedRun(q *stopRequest, row jobRun, r result) {
 	}
 	w.checkJobRun(row, r)
 	isEnded := row.Result != stateRunning && row.Result != stateQueued
-	isRight := row.Refused == "" && (q.isAllowedFor(e) || isEnded) || row.Refused != "" && !q.isAllowedFor(e)
+	isRight := q.isAllowedFor(e) || isEnded
+	if row.Refused != "" {
+		isRight = !q.isAllowedFor(e) || !q.mustCover(e)
+	}
 	w.expectf(stopsNeedTheOwner, q.selects(e, h) && isRight, "%s stops %d of %s: %v",
 		q.client.name, e.number, e.client.name, r)
 	if row.Result == stateStopped || row.Result == stateNotRun {
@@ -133,23 +157,31 @@ func (w *world) checkStoppedRun(q *stopRequest, row jobRun, r result) {
 	}
 }
 
-// checkRunsHaveEnded checks that each run from before the command has ended on a host, or is listed as running.
+// checkRunsHaveEnded checks that each selected run has ended on a host, or is listed as running. A run that began during
+// the command counts if the request must cover its event.
 func (w *world) checkRunsHaveEnded(q *stopRequest, h *host, report jobReport, r result) {
-	for _, e := range w.events {
-		if !q.selects(e, h) {
+	for _, active := range h.started {
+		if active.value != nil || active.program == releaseName || !active.isActive() {
 			continue
 		}
-		for _, program := range e.programsOn(h) {
-			runs := h.runs[runKey{program, e.number}]
-			if len(runs) == 0 || runs[0].startedAt.After(r.begunAt) || h.hadTrouble(down, runs[0].startedAt) {
-				continue
-			}
-			isActive := runs[0].state == stateRunning && !runs[0].isCancelled
-			isListed := slices.ContainsFunc(report.Runs, func(row jobRun) bool {
-				return row.Node == h.name && row.Result == stateRunning && (row.ID == e.id || e.id == "")
-			})
-			w.expectf(stopsEndRuns, !isActive || isListed, "%s still runs %s for %d: %v", h.name, program, e.number, r)
+		e := w.tasks[active.input].event
+		if e == nil || !q.selects(e, h) || (active.startedAt.After(r.begunAt) && !(q.mustCover(e) && q.isAllowedFor(e))) {
+			continue
 		}
+		isListed := slices.ContainsFunc(report.Runs, func(row jobRun) bool {
+			return row.Node == h.name && row.Result == stateRunning && (row.ID == e.id || e.id == "")
+		})
+		w.expectf(stopsEndRuns, isListed, "%s still runs %s for %d: %v", h.name, active.program, e.number, r)
+	}
+}
+
+// isActive reports whether the program is running, and has not been asked to end.
+func (r *run) isActive() bool {
+	select {
+	case <-r.agent.Done:
+		return false
+	default:
+		return r.endedAt.IsZero() && !r.isCancelled
 	}
 }
 
@@ -205,9 +237,17 @@ func (w *world) checkJobRun(row jobRun, r result) {
 		"%s for %d on %s is %q, and listed as %q: %v", key.program, e.number, h.name, fact, row.Result, r)
 }
 
-// checkStaysStopped checks that no command has reported the job of a starting run as stopped or removed.
+// checkStaysStopped checks that no command has reported the job of a starting run as stopped or removed, and that the
+// host has confirmed no stop that covers its event.
 func (h *host) checkStaysStopped(r *run) {
 	stoppedAt, isStopped := h.stoppedJobs[r.runKey]
+	e := h.world.tasks[r.input].event
+	for _, q := range h.world.stops {
+		answeredAt, hasAnswered := q.answeredAt[h]
+		if !isStopped && hasAnswered && e != nil && q.selects(e, h) && q.isAllowedFor(e) && q.mustCover(e) {
+			stoppedAt, isStopped = answeredAt, true
+		}
+	}
 	h.world.expectUnlessf(stateIsLost.onlyIf(isStopped && h.hadTrouble(wiped, stoppedAt)), stoppedStayStopped,
 		!isStopped, "%s runs %s for %d after its stop", h.name, r.program, r.input)
 }

@@ -33,7 +33,9 @@ func (s *step) startAfterExpiry(h *host) {
 // expectExpiryWarning checks whether `status` warns that a host has missed an event.
 func (s *step) expectExpiryWarning(h *host, want bool) {
 	report, r := s.askStatus(h)
-	got := slices.ContainsFunc(report.Warnings, func(w warning) bool { return w.Code == "events-expired" })
+	got := slices.ContainsFunc(report.Warnings, func(w warning) bool {
+		return w.Code == "events-expired" || w.Code == "events-dropped"
+	})
 	s.expectf("status is true", got == want, "%s must warn of an expired event: %t; got %v", h.name, want, r)
 }
 

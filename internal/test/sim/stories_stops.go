@@ -73,3 +73,53 @@ func (s *step) expectJobResults(report jobReport, want ...string) {
 	slices.Sort(got)
 	s.expectf(jobResultsAreTrue, slices.Equal(got, want), "got the results %q, want %q", got, want)
 }
+
+// stopEventsOnTheirWay stops a job while its events are in a coalescer, and while they wait for a host that is down. No
+// stopped event may start, and a later event must run.
+func (s *step) stopEventsOnTheirWay() {
+	s.foundCluster(plainTraits(3, 1))
+	at, h := s.members[0], s.members[1]
+	s.fireEvent(s.admin, at, s.newEvent("ship", filter{}), waitNone)
+	s.stopJob(at, &stopRequest{name: "ship", client: s.admin})
+
+	h.killAgent()
+	missed := s.newEvent("purge", filter{node: h.name})
+	s.fireEvent(s.admin, at, missed, waitNone)
+	time.Sleep(time.Minute)
+	h.startAgent()
+	s.stopJob(at, &stopRequest{name: "purge", client: s.admin})
+	s.awaitHealing()
+	s.fireEvent(s.admin, at, s.newEvent("purge", filter{}), waitDone)
+	s.recoverCluster()
+}
+
+// restartWithLongQueue restarts an agent whose queued events have expired. They must run, but not after a boot.
+//
+// Fault: a restart applied the expiry to events that the host had already accepted.
+func (s *step) restartWithLongQueue() {
+	s.foundCluster(plainTraits(2, 1))
+	at, h := s.members[0], s.members[1]
+	for _, isBoot := range []bool{false, true} {
+		var last *event
+		for range 8 {
+			last = s.newEvent("purge", filter{node: h.name})
+			last.slowHost, last.ttl = h, shortTTL
+			s.fireEvent(s.admin, at, last, waitNone)
+		}
+		time.Sleep(shortTTL + time.Second)
+		if isBoot {
+			h.cutPower()
+		} else {
+			h.killAgent()
+		}
+		h.startAgent()
+		time.Sleep(8 * slowRun)
+		hasRun := !slices.Contains(last.statesOn(h), "")
+		s.expectf("accepted events run", hasRun != isBoot, "after a boot: %t; the last event has run: %t", isBoot, hasRun)
+		s.expectExpiryWarning(h, isBoot)
+	}
+	s.dismissWarnings(at, "purge")
+	report, r := s.askStatus(at)
+	s.expectf(dismissalsEndWarnings, len(report.Warnings) == 0, "got %v, expected no warning at the called agent", r)
+	s.recoverCluster()
+}

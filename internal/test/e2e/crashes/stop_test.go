@@ -77,7 +77,7 @@ func (tr *trial) judgeStoppedOutcome(n *lab.Node, r *request) error {
 	record := r.hosts[n.Name]
 	isStored := record.outcome.Dropped == 1 && record.outcome.Runs == 0
 	if record.stopResult == "stopped" {
-		isStored = record.outcome.Failures == 1
+		isStored = record.outcome.Failures == 1 && record.outcome.Verdict == "stopped"
 	}
 	if !isStored || tr.hasEntry(n.Name, endMark, r) {
 		return lab.MarkFinal(fmt.Errorf("want the result %q of the stop, and no end in the ledger", record.stopResult))

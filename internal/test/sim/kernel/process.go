@@ -4,6 +4,7 @@ package kernel
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"net/netip"
@@ -42,6 +43,7 @@ type Machine struct {
 	TrustListDigest func() [32]byte
 
 	network    *Network
+	powerCuts  int
 	processes  []*Process
 	lastSentAt map[netip.AddrPort]time.Time // the mappings of the NAT
 }
@@ -156,7 +158,11 @@ func (m *Machine) CutPower() {
 		p.Kill()
 	}
 	m.Disk.cutPower()
+	m.powerCuts++
 }
+
+// BootID identifies the machine and its current boot.
+func (m *Machine) BootID() string { return fmt.Sprint(m.Addr, "-", m.powerCuts) }
 
 // Do calls f as a part of a short process on the machine, so that f can use package os with the machine's disk.
 // The disk is never full, slow or crashing for f, and the changes of f are durable.

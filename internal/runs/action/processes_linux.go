@@ -1,0 +1,88 @@
+package action
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// process describes a process that has not exited.
+type process struct {
+	pid, parent, session int
+}
+
+// readProcess returns false if the process has exited, even if its parent has not collected it.
+func readProcess(pid int) (p process, isRunning bool) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return p, false
+	}
+	// The fields follow the name, which may contain any character. See proc_pid_stat(5).
+	_, fields, _ := bytes.CutLast(stat, []byte(") "))
+	var state rune
+	var group int
+	p.pid = pid
+	_, err = fmt.Sscanf(string(fields), "%c %d %d %d", &state, &p.parent, &group, &p.session)
+	return p, err == nil && state != 'Z' && state != 'X'
+}
+
+// isRunning reports whether p still exists. The session prevents a confusion with a later process of that number.
+func (p process) isRunning() bool {
+	current, isRunning := readProcess(p.pid)
+	return isRunning && current.session == p.session
+}
+
+// readName returns the name under which a process was started. For a script, that is the name of its interpreter.
+func (p process) readName() string {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.pid)) // the process may have exited
+	program, _, _ := strings.Cut(string(line), "\x00")
+	return strings.TrimPrefix(filepath.Base(program), "-") // a login shell has this prefix
+}
+
+func (p process) sendSignal(signal syscall.Signal) {
+	_ = syscall.Kill(p.pid, signal) // the process may have exited
+}
+
+// job holds the sessions of one run: that of the command's shell, and those of its descendants. `su -c` starts its
+// command in a new session. A daemon belongs to no job, because it has left the session, and its parent has exited.
+type job struct{ sessions []int }
+
+func newJob(leader int) *job { return &job{sessions: []int{leader}} }
+
+// listProcesses returns the processes of the job. It remembers their sessions, because a signal may end their parents.
+func (j *job) listProcesses() (members []process) {
+	children := make(map[int][]process)
+	entries, _ := os.ReadDir("/proc") // the caller has read /proc/self
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		switch p, isRunning := readProcess(pid); {
+		case !isRunning:
+		case slices.Contains(j.sessions, p.session):
+			members = append(members, p)
+		default:
+			children[p.parent] = append(children[p.parent], p)
+		}
+	}
+	j.sessions = nil
+	for i := 0; i < len(members); i++ {
+		members = append(members, children[members[i].pid]...)
+		if !slices.Contains(j.sessions, members[i].session) {
+			j.sessions = append(j.sessions, members[i].session)
+		}
+	}
+	return members
+}
+
+// canListProcesses reports whether /proc belongs to the namespace of this process.
+func canListProcesses() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+}

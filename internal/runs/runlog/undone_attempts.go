@@ -1,0 +1,144 @@
+package runlog
+
+import (
+	"crypto/sha256"
+	"maps"
+	"slices"
+)
+
+// This file settles undone jobs when a later run attempts the same work. If that run fails, its own job is undone.
+
+// maxAttempts limits undoneIndex.attempts.
+const maxAttempts = 4096
+
+// work identifies the events that ask for the same thing.
+type work struct {
+	name  string
+	input [sha256.Size]byte // zero for all releases of the name
+}
+
+func (r Record) work() work {
+	return work{r.Name, sha256.Sum256(slices.Concat([]byte(r.Input.Digest+"\x00"), r.Input.Payload))}
+}
+
+// listWork returns the work that a job does for r.
+func (r Record) listWork(job Job) []work {
+	if job.IsRelease {
+		return []work{r.work(), {name: r.Name}}
+	}
+	return []work{r.work()}
+}
+
+// jobName identifies the runs of one job for the events of one name.
+type jobName struct{ event, key string }
+
+// attempt identifies the runs of one job for the same work.
+type attempt struct {
+	work
+	key string
+}
+
+// undoneIndex spares each run a search of all records.
+type undoneIndex struct {
+	byWork    map[work]map[string]bool // the ids of the records that have an undone job
+	successes map[jobName]int64        // the end of the latest successful run
+
+	// attempts holds the highest Lamport time of the recent runs. A host may learn of a missed event only after a later
+	// event has done its work.
+	attempts map[attempt]uint64
+}
+
+func newUndoneIndex() undoneIndex {
+	return undoneIndex{
+		byWork: make(map[work]map[string]bool), successes: make(map[jobName]int64), attempts: make(map[attempt]uint64),
+	}
+}
+
+func (x *undoneIndex) addRecord(r Record) {
+	for _, job := range r.Jobs {
+		if name := (jobName{r.Name, job.Key}); job.State == Done && !job.HasWarning && !r.IsQuery {
+			x.successes[name] = max(x.successes[name], job.End)
+		}
+		if !r.IsUndone(job) {
+			continue
+		}
+		for _, w := range r.listWork(job) {
+			if x.byWork[w] == nil {
+				x.byWork[w] = make(map[string]bool)
+			}
+			x.byWork[w][r.ID] = true
+		}
+	}
+}
+
+func (x *undoneIndex) removeRecord(r Record) {
+	for _, job := range r.Jobs {
+		if name := (jobName{r.Name, job.Key}); job.State == Done && x.successes[name] == job.End {
+			delete(x.successes, name)
+		}
+		if !r.IsUndone(job) {
+			continue
+		}
+		for _, w := range r.listWork(job) {
+			delete(x.byWork[w], r.ID)
+			if len(x.byWork[w]) == 0 {
+				delete(x.byWork, w)
+			}
+		}
+	}
+}
+
+// applyAttemptsLocked compares each job of r that has just ended with the other records. before may be nil.
+func (l *Log) applyAttemptsLocked(r *Record, before *entry) {
+	if r.Input == nil {
+		return
+	}
+	for i, job := range r.Jobs {
+		hasEndedBefore := before != nil && before.FindJob(job.Key) != nil && !before.FindJob(job.Key).State.IsOpen()
+		switch {
+		case hasEndedBefore:
+		case job.State == Done, job.State == Failed, job.State == Interrupted:
+			l.settleEarlierLocked(*r, job)
+		case r.IsUndone(job):
+			r.Jobs[i].IsSettled = slices.ContainsFunc(r.listWork(job), func(w work) bool {
+				return l.undone.attempts[attempt{w, job.Key}] > r.LTime
+			})
+		}
+	}
+}
+
+// settleEarlierLocked settles the undone jobs whose work a run for r has attempted.
+func (l *Log) settleEarlierLocked(r Record, run Job) {
+	// An event for named hosts may be a test or a rollback. If it replaced a later missed release, this host would
+	// differ from the other hosts without a warning.
+	isForAll := r.Targets == nil || len(r.Targets.Nodes) == 0
+	var repeatedLTime uint64
+	for _, w := range r.listWork(run) {
+		isSamePayload := w == r.work()
+		if len(l.undone.attempts) >= maxAttempts {
+			clear(l.undone.attempts)
+		}
+		if key := (attempt{w, run.Key}); isSamePayload || isForAll {
+			l.undone.attempts[key] = max(l.undone.attempts[key], r.LTime)
+		}
+		for _, id := range slices.Sorted(maps.Keys(l.undone.byWork[w])) {
+			earlier := l.records[id]
+			isSettled := id != r.ID && l.settleJobsLocked(earlier, func(job Job) bool {
+				switch isOwn := job.Key == run.Key || r.FindJob(job.Key) == nil; { // or it was renamed or removed
+				case !isOwn:
+					return false
+				case isSamePayload:
+					return earlier.LTime < r.LTime || job.End <= run.Begin
+				}
+				isReplaced := job.HasRun() || isForAll || earlier.LTime < repeatedLTime
+				return job.IsRelease && earlier.LTime < r.LTime && isReplaced
+			})
+			if isSettled && isSamePayload {
+				repeatedLTime = max(repeatedLTime, earlier.LTime)
+			}
+			if isSettled && l.config.OnSettled != nil {
+				l.config.OnSettled()
+			}
+		}
+	}
+}
