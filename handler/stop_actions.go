@@ -86,8 +86,8 @@ func (a *sharedAction) hasRun() bool {
 	return a.activeRun != nil || a.adoptedRun != nil
 }
 
-// stopRuns withdraws the requests that judge selects without a refusal. It adds each affected run to stopped, unless the
-// run belongs to a job with its own result.
+// stopRuns withdraws the requests that judge selects without a refusal. It adds each affected run to stopped, unless
+// the run belongs to a job with its own result.
 func (a *sharedAction) stopRuns(
 	req StopRequest, stopped *StoppedJobs, judge func(*actionRequests) (isSelected bool, refusal string),
 ) {

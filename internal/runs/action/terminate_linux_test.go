@@ -59,11 +59,19 @@ func TestStoppedActionEndsCleanly(t *testing.T) {
 	}
 }
 
+// A stop must also reach a program that its shell is just starting.
+func TestStopReachesProgramsThatStartMeanwhile(t *testing.T) {
+	const line = `for i in $(seq 200); do sleep 60 & [ $i = 20 ] && : >$D/ready; done; wait`
+	if report, _ := stopWhenReady(t, line, nil); report.IsKilled {
+		t.Errorf("got %+v, expected an end without a kill", report)
+	}
+}
+
 func TestKillEndsACleanupAtOnce(t *testing.T) {
 	kill := make(chan struct{})
 	close(kill)
-	if report, log := stopWhenReady(t, `trap '' TERM; `+perlProgram("none")+"; printf next >>$D/log", kill); !report.IsKilled ||
-		strings.Contains(log, "next") {
+	line := `trap '' TERM; ` + perlProgram("none") + "; printf next >>$D/log"
+	if report, log := stopWhenReady(t, line, kill); !report.IsKilled || strings.Contains(log, "next") {
 		t.Errorf("got the log %q and %+v, expected a kill", log, report)
 	}
 }

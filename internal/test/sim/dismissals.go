@@ -23,8 +23,8 @@ func (s *step) dismissRandomJob() {
 	s.dismissWarnings(at, "work")
 }
 
-// dismissWarnings runs `handlers dismiss` as the administrator. A host that has answered must no longer warn of the job,
-// unless a run has ended meanwhile.
+// dismissWarnings runs `handlers dismiss` as the administrator. A host that has answered must no longer warn of the
+// job, unless a run has ended meanwhile.
 func (s *step) dismissWarnings(at *host, name string) {
 	s.dismissals[name] = time.Now().Add(maxStopDelay)
 	r := s.callAgent(s.admin, at, "handlers", "dismiss", name)

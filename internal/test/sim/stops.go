@@ -64,8 +64,8 @@ func (q *stopRequest) mustCover(e *event) bool {
 		!q.origin.hadTrouble(down|wrongClock, e.firedAt) && !q.client.hadTrouble(wrongClock, e.firedAt)
 }
 
-// mayCover reports whether the Lamport time of the request may be above that of an event. An agent that has not seen the
-// request can give a later event a lower time, if the clocks differ.
+// mayCover reports whether the Lamport time of the request may be above that of an event. An agent that has not seen
+// the request can give a later event a lower time, if the clocks differ.
 func (q *stopRequest) mayCover(e *event) bool {
 	w := q.origin.world
 	seenAt, isSeen := q.answeredAt[e.origin]
@@ -157,8 +157,8 @@ func (w *world) checkStoppedRun(q *stopRequest, row jobRun, r result) {
 	}
 }
 
-// checkRunsHaveEnded checks that each selected run has ended on a host, or is listed as running. A run that began during
-// the command counts if the request must cover its event.
+// checkRunsHaveEnded checks that each selected run has ended on a host, or is listed as running. A run that began
+// during the command counts if the request must cover its event.
 func (w *world) checkRunsHaveEnded(q *stopRequest, h *host, report jobReport, r result) {
 	for _, active := range h.started {
 		if active.value != nil || active.program == releaseName || !active.isActive() {
