@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -129,7 +130,7 @@ var errAny = errors.New("an error")
 func TestBusyWaitEndsAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy, deadline := remoteError(connect.CodeResourceExhausted, "too many"), time.Now().Add(time.Minute)
-		err := repeatWhileBusy(t.Context(), deadline, func() error { return busy })
+		err := repeatWhileBusy(t.Context(), await.NewLimit(time.Minute), func() error { return busy })
 		if err != busy || !time.Now().Equal(deadline) {
 			t.Errorf("got %v at %v, want the refusal at %v", err, time.Now(), deadline)
 		}

@@ -63,7 +63,7 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if banner := a.banner(); !strings.Contains(banner, "Encrypted: AES-256-GCM, epoch 1") {
+		if banner := a.banner(); !strings.Contains(banner, "Encrypted: AES-256-GCM, gossip key 1") {
 			t.Errorf("the banner does not say that it is encrypted:\n%s", banner)
 		}
 		if err := <-a.Join(); err != nil {

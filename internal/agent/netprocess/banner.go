@@ -35,7 +35,7 @@ func (p *process) banner() string {
 // since then, which appears in the log.
 func (p *process) encryptionText() string {
 	if p.epoch == 0 {
-		return "AES-256-GCM, no epoch yet"
+		return "AES-256-GCM, no gossip key yet"
 	}
-	return fmt.Sprintf("AES-256-GCM, epoch %d", p.epoch)
+	return fmt.Sprintf("AES-256-GCM, gossip key %d", p.epoch)
 }

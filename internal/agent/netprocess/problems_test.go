@@ -51,7 +51,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{Failures: failing}, "failed for user:deploy at ", "To list the failed events"},
 		{
 			link.Handler{Record: &secgossipv1.Handler{Filters: []string{"set:deploy", "user:deploy"}}, Failures: failing},
-			"failed for user:deploy at ", "roll back with `secgossip set --wait deploy OLD-VALUE`",
+			"failed for user:deploy at ", "roll back with `secgossip set deploy OLD-VALUE`",
 		},
 		{
 			link.Handler{

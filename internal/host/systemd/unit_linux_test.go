@@ -191,7 +191,7 @@ func (m unitTest) testStop() {
 		}
 		return string(content)
 	}
-	m.MustRun("secgossip", "--home", "/var/lib/web-1", "event", "--coalesce=false", "work", "4")
+	m.MustRun("secgossip", "--home", "/var/lib/web-1", "event", "--no-wait", "work", "4")
 	m.Await("handler", func() (string, bool) { return written(), written() == "begun\n" })
 	m.MustRun("systemctl", "stop", "secgossip")
 	if got := written(); got != "begun\ndone\n" {

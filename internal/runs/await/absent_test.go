@@ -33,7 +33,7 @@ func TestHostThatFailsBeforeOrDuringTheWaitIsReported(t *testing.T) {
 			begin: time.Now(), pending: map[string]bool{"n0": true, "n1": true, "n2": true},
 			runningAt: map[string]time.Duration{},
 		}, map[string]time.Duration{}}
-		err := Wait(t.Context(), c, tracker, time.Now().Add(time.Minute))
+		err := Wait(t.Context(), c, tracker, NewLimit(time.Minute))
 		want := map[string]time.Duration{"n0": followDelay, "n1": 10 * time.Second}
 		if err != nil || !maps.Equal(tracker.absentAt, want) {
 			t.Errorf("got %v, %v, want %v", tracker.absentAt, err, want)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -22,9 +23,9 @@ type Command int
 
 // The commands. Each is a column of the table.
 const (
-	Event   Command = iota // event --wait=done, and the steps of a rollout
+	Event   Command = iota // event, and the steps of a rollout
 	Outcome                // handlers outcome
-	Set                    // set --wait
+	Set                    // set
 	Get                    // get --wait
 
 	commandCount
@@ -47,6 +48,7 @@ type complaint struct {
 	hint problem.Fix
 
 	hintAfterOutput problem.Fix // replaces hint if Subject.IsExplained reports true; usually nil
+	allowsRepeat    bool        // the job has ended without success, or will never run
 }
 
 // complain returns a complaint. Each {} in hint stands for the next command.
@@ -59,12 +61,23 @@ func (c complaint) withHintAfterOutput(hint string) *complaint {
 	return &c
 }
 
+func (c complaint) allowingRepeat() *complaint {
+	c.allowsRepeat = true
+	return &c
+}
+
 // Subject describes an event or a value for messages. The caller escapes its texts.
 type Subject struct {
 	ID         string
 	Node       string      // the host for the commands in a hint; empty for a placeholder
 	Name, Text string      // only for a value
 	SetAgain   problem.Fix // command that sets the value again
+
+	// Expiry is the time until which a host that is down may still start the job of an event.
+	Expiry time.Time
+
+	// PartlyDone lists the hosts on which a job of the event has succeeded, or has an unknown result.
+	PartlyDone []string
 
 	// IsExplained reports whether the command has printed all that its client may read about a failure. It may be nil.
 	IsExplained func(node string) bool
@@ -91,15 +104,20 @@ func (c Command) Summarize(about Subject, states map[string]State) (sum Summary)
 	limit := maxNamedHosts / max(1, len(hosts)) // all complaints form one sentence
 	var texts []string
 	var hints []problem.Fix
+	var undone []string
 	for _, state := range slices.Sorted(maps.Values(states)) {
 		if found := table[state].complaints[c]; hosts[found] != nil {
 			fill := strings.NewReplacer("{hosts}", scalar.JoinAtMost(hosts[found], ", ", limit), "{text}", about.Text)
 			texts = append(texts, fill.Replace(found.text))
 			hints = append(hints, found.fillHint(about, hosts[found]))
 			sum.Exit = max(sum.Exit, found.exit)
+			if found.allowsRepeat {
+				undone = append(undone, hosts[found]...)
+			}
 			delete(hosts, found)
 		}
 	}
+	hints = append(hints, about.adviseOnRepeat(undone)...)
 	sum.Text, sum.Hint = strings.Join(texts, "; "), problem.Join("\n", slices.CompactFunc(hints, problem.Fix.Equal)...)
 	return sum
 }
@@ -113,20 +131,42 @@ func (c Command) Hint(about Subject, s State) problem.Fix {
 	return found.fillHint(about, []string{cmp.Or(about.Node, "NAME")})
 }
 
-// maxHintHosts is the maximum number of hosts in the --node flag of a hint, so that the hint stays short.
-const maxHintHosts = 8
-
 // fillHint returns the advice for one or more hosts.
 func (c complaint) fillHint(about Subject, nodes []string) problem.Fix {
 	hint := c.hint
 	if c.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(nodes[0]) {
 		hint = c.hintAfterOutput
 	}
-	list := "NAME"
-	if len(nodes) <= maxHintHosts {
-		list = strings.Join(nodes, ",")
+	return hint.With(about.ID, about.Name, about.SetAgain, nodes[0], about.Expiry.UTC().Format(time.RFC3339))
+}
+
+// adviseOnRepeat returns the hints that say on which of the undone hosts the same event would run no job twice.
+func (s Subject) adviseOnRepeat(undone []string) (hints []problem.Fix) {
+	var safe, partlyDone []string
+	for _, node := range slices.Sorted(slices.Values(undone)) {
+		if slices.Contains(s.PartlyDone, node) {
+			partlyDone = append(partlyDone, node)
+		} else {
+			safe = append(safe, node)
+		}
 	}
-	return hint.With(about.ID, about.Name, about.SetAgain, nodes[0], list)
+	if len(partlyDone) > 0 {
+		hints = append(hints, problem.Do("on {}, another job has run for this event, and a new event would repeat it",
+			scalar.JoinAtMost(partlyDone, ", ", maxNamedHosts)))
+	}
+	if len(safe) > 0 {
+		hints = append(hints, problem.Do("if you still need it, {}", SuggestRepeat(safe)))
+	}
+	return hints
+}
+
+// SuggestRepeat returns the advice to fire an event again, but only on these hosts.
+func SuggestRepeat(nodes []string) problem.Fix {
+	if len(nodes) > maxNamedHosts {
+		return problem.Do("fire the event again with --node {}, and likewise for the {} other hosts in that state",
+			strings.Join(nodes[:maxNamedHosts], ","), len(nodes)-maxNamedHosts)
+	}
+	return problem.Do("fire the event again with --node {}", strings.Join(nodes, ","))
 }
 
 // Exit returns the class of the command's exit code for a host in a state.
@@ -140,4 +180,10 @@ func (c Command) Exit(s State) Exit {
 // ListHosts returns the sorted names of the hosts in a state.
 func ListHosts(states map[string]State, s State) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(states)), func(node string) bool { return states[node] != s })
+}
+
+// AllowsRepeat reports whether an event has ended on a host without success, so that none of its jobs may still run.
+func (s State) AllowsRepeat() bool {
+	found := table[s].complaints[Event]
+	return found != nil && found.allowsRepeat
 }

@@ -38,7 +38,7 @@ func showBrokenRelease(ctx context.Context, n *narrator, c *cluster) error {
 // showRollback shows that all hosts run the good release again.
 func showRollback(ctx context.Context, n *narrator, c *cluster) error {
 	n.beginStep("The cluster's release is still " + goodRelease + ", so setting it again rolls web-1 back.")
-	if _, err := c.showCommand(ctx, n, keeper, "set --wait deploy "+goodRelease, exitSuccess); err != nil {
+	if _, err := c.showCommand(ctx, n, keeper, "set deploy "+goodRelease, exitSuccess); err != nil {
 		return err
 	}
 	return c.awaitReleases(ctx, goodRelease, goodRelease, goodRelease)

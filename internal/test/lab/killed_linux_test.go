@@ -86,7 +86,7 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 					defer close(firing)
 					for ctx.Err() == nil {
 						// The command fails if the agent is killed meanwhile.
-						_, _ = l.Ask(ctx, n.Name, n, "--timeout", "5s", "event", "--coalesce=false", "note", fmt.Sprintf("%d\n", fired.Add(1)))
+						_, _ = l.Ask(ctx, n.Name, n, "--timeout", "5s", "event", "--no-wait", "note", fmt.Sprintf("%d\n", fired.Add(1)))
 						noteEnd()
 					}
 				}()

@@ -34,7 +34,7 @@ func TestAgentUsesAccountsAndFoldersThatAppearLater(t *testing.T) {
 	if status, _ := l.Ask(t.Context(), n.Name, n, "status"); !strings.Contains(status, "local-group") {
 		t.Errorf("status prints %q, want a warning about local-group", status)
 	}
-	_, err := l.Ask(t.Context(), n.Name, n, "event", "go")
+	_, err := l.Ask(t.Context(), n.Name, n, "event", "--no-wait", "go")
 	must(t, err)
 
 	must(t, os.WriteFile(etc+"/passwd", fmt.Appendf(nil, "late:x:%d:%[1]d::/:/bin/sh\n", id), 0o644))

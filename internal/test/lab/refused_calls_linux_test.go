@@ -150,7 +150,7 @@ func TestAgentStaysAMemberIfAnOptionalSystemCallFails(t *testing.T) {
 // awaitRunOrRefusal fires an event, and waits until the handler of n has run. If the host may skip the run, a
 // degraded handler ends the wait too.
 func awaitRunOrRefusal(ctx context.Context, l *Lab, n *Node, host weakHost) error {
-	if _, err := l.Ask(ctx, "web-1", n, "event", "--coalesce=false", "try", host.name); err != nil {
+	if _, err := l.Ask(ctx, "web-1", n, "event", "--no-wait", "try", host.name); err != nil {
 		return err
 	}
 	return Await(ctx, func(ctx context.Context) error {

@@ -169,7 +169,7 @@ func (s *step) waitAtStartingHost(h *host) {
 		s.deployRelease(s.admin, h, s.newRelease(byRollingSet, s.traits.stepSize()))
 		return
 	}
-	s.fireEvent(s.admin, h, s.newEvent("work", filter{}), pick(s, waitReceived, waitDone))
+	s.fireEvent(s.admin, h, s.newEvent("work", filter{}), pick(s, waitBriefly, waitDone))
 }
 
 // renewalAge is an age at which each certificate from an invitation is due, and has not expired.

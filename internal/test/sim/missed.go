@@ -28,7 +28,11 @@ func (h *host) mayHaveMissedEvent() bool {
 // coalescing event or a dismissal may have cleared the warning about e.
 func (w *world) reportsMissed(h *host, e *event) bool {
 	report, _ := w.askStatus(h)
-	return w.hasReplacement(h, e) || w.mayBeDismissed(e.name, e.firedAt) || slices.ContainsFunc(report.Warnings, func(found warning) bool {
-		return found.isAbout(h, h) && slices.Contains([]string{"events-expired", "events-dropped", "events-lost"}, found.Code)
+	if w.hasReplacement(h, e) || w.mayBeDismissed(e.name, e.firedAt) {
+		return true
+	}
+	return slices.ContainsFunc(report.Warnings, func(found warning) bool {
+		return found.isAbout(h, h) &&
+			slices.Contains([]string{"events-expired", "events-dropped", "events-lost"}, found.Code)
 	})
 }

@@ -25,7 +25,8 @@ func (s *step) forgeWithKeeperKeys() {
 	var genuine secgossip.Event
 	s.users.Go(func() {
 		time.Sleep(s.healingTime() / 2)
-		s.admin.mustRun("", addressTo(honest, []string{"event", protectedName, s.signInput("event", 0)})...)
+		s.admin.mustRun("",
+			addressTo(honest, []string{"event", "--no-wait", protectedName, s.signInput("event", 0)})...)
 	})
 	stolen.runOwnNode(honest, func(e secgossip.Event) { genuine = e }, func(node *secgossip.Node) error {
 		forged := rpcauth.ValueRequest{Name: protectedName, Text: []byte("evil")}

@@ -165,7 +165,8 @@ func (w *world) checkRunsHaveEnded(q *stopRequest, h *host, report jobReport, r 
 			continue
 		}
 		e := w.tasks[active.input].event
-		if e == nil || !q.selects(e, h) || (active.startedAt.After(r.begunAt) && !(q.mustCover(e) && q.isAllowedFor(e))) {
+		if e == nil || !q.selects(e, h) ||
+			(active.startedAt.After(r.begunAt) && !(q.mustCover(e) && q.isAllowedFor(e))) {
 			continue
 		}
 		isListed := slices.ContainsFunc(report.Runs, func(row jobRun) bool {

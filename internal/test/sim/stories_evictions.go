@@ -21,7 +21,7 @@ func (s *step) evictClientInRun() {
 	keeper, h, c := s.members[0], s.members[1], s.ci
 	e := s.newEvent("again", filter{node: h.name})
 	e.slowHost = h
-	s.fireEvent(c, h, e, waitReceived)
+	s.fireEvent(c, h, e, waitBriefly)
 	s.evictIdentity(s.beginClientEviction(c), keeper)
 	h.killAgent()
 	h.startAgent()
@@ -118,7 +118,7 @@ func (s *step) missEventOfEvictedClient() {
 	keeper := s.members[0]
 	s.fireWork(keeper, filter{}, waitDone)
 	s.switchOffOneOf(s.members[1:])
-	s.callAgent(s.ci, keeper, "event", "--ttl=10s", "unhandled")
+	s.callAgent(s.ci, keeper, "event", "--no-wait", "--ttl=10s", "unhandled")
 	s.fireWork(keeper, filter{}, waitNone)
 	s.evictIdentity(s.beginClientEviction(s.ci), keeper)
 	time.Sleep(detectionTime)

@@ -21,7 +21,7 @@ func (s *step) joinWithDeadAddress() {
 	h := s.mustGrow(s.enrollHost(keeper))
 	time.Sleep(time.Second)
 	h.joinedAt = time.Now()
-	s.fireWork(h, filter{}, waitReceived)
+	s.fireWork(h, filter{}, waitBriefly)
 }
 
 // restartBehindNAT restarts all hosts except one, so that only that host stores their earlier incarnations. It must

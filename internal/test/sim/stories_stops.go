@@ -16,7 +16,7 @@ func (s *step) cutPowerAfterStop() {
 		for range 2 {
 			e := s.newEvent(name, filter{node: h.name})
 			e.slowHost = h
-			s.fireEvent(s.admin, at, e, waitReceived)
+			s.fireEvent(s.admin, at, e, waitNone)
 		}
 		time.Sleep(time.Second)
 		s.expectJobResults(s.stopJob(at, &stopRequest{name: name, client: s.ci}), stateQueued, stateRunning)
@@ -115,7 +115,8 @@ func (s *step) restartWithLongQueue() {
 		h.startAgent()
 		time.Sleep(8 * slowRun)
 		hasRun := !slices.Contains(last.statesOn(h), "")
-		s.expectf("accepted events run", hasRun != isBoot, "after a boot: %t; the last event has run: %t", isBoot, hasRun)
+		s.expectf("accepted events run", hasRun != isBoot,
+			"after a boot: %t; the last event has run: %t", isBoot, hasRun)
 		s.expectExpiryWarning(h, isBoot)
 	}
 	s.dismissWarnings(at, "purge")

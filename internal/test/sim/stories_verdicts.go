@@ -17,7 +17,7 @@ func (s *step) deliverOlderReleaseLate() {
 	h, older, later := s.members[1], s.newRelease(byEvent, 0), s.newRelease(byEvent, 0)
 	s.cutOffDuring(h, func() {
 		older.begunAt = time.Now()
-		s.callAgent(s.admin, s.members[0], "event", releaseName, strconv.Itoa(older.number))
+		s.callAgent(s.admin, s.members[0], "event", "--no-wait", releaseName, strconv.Itoa(older.number))
 		time.Sleep(2 * time.Second)
 		s.deployRelease(s.admin, h, later)
 	})

@@ -65,7 +65,7 @@ func (s *step) loseFirstKeeper() {
 	lost.Do(func() { must(os.RemoveAll(home)) })
 	lost.tags.proposeVersion(lost.tags[0].value)
 	time.Sleep(s.upTo(2 * detectionTime))
-	s.fireWork(helper, filter{}, waitReceived)
+	s.fireWork(helper, filter{}, waitBriefly)
 	s.changeValue(s.admin, helper, s.values[0], "set")
 	helper.Do(func() { must(os.MkdirAll(os.TempDir(), 0o700)) })
 	packed := helper.mustRun("", withRootKey("pki", "issue", "node", lost.name, "--role", "keeper",

@@ -18,7 +18,7 @@ func SuggestTrustedValue(name string) problem.Fix {
 
 // FormatRollback returns the command that runs a text on all hosts that follow a name.
 func FormatRollback(name, text string) string {
-	return term.CommandWithText(text, "set", "--wait", term.QuoteName(name))
+	return term.CommandWithText(text, "set", term.QuoteName(name))
 }
 
 // SuggestRollback returns the hints that take all hosts back to a text. The hosts in eventHosts have a handler only for
@@ -29,7 +29,7 @@ func SuggestRollback(name, text string, eventHosts []string) []problem.Fix {
 		return hints
 	}
 	nodes := shell.Quote(strings.Join(eventHosts, ","))
-	event := term.CommandWithText(text, "event", "--wait=done", "--node", nodes, name)
+	event := term.CommandWithText(text, "event", "--node", nodes, name)
 	return append(hints, problem.Do("there is no set:{} handler on {}. To roll back there too, run {}",
 		name, term.JoinHosts(eventHosts), problem.Here(event)))
 }

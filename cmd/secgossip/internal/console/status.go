@@ -37,7 +37,7 @@ func PrintHealth(w io.Writer, v cluster.Health) {
 		{"cluster", term.SafeText(v.Cluster)},
 		{"node", term.SafeText(v.Node)},
 		{"members", membersText(v.Members)},
-		{"epoch", epoch},
+		{"gossip key", epoch},
 		{"acting keeper", term.SafeText(cmp.Or(v.Keeper, "NONE"))},
 		{"clock", v.ClockText()},
 	})

@@ -78,7 +78,7 @@ func (p TopPage) keyText() string {
 		return cmp.Or(p.View.KeysNote, "none yet")
 	}
 	age, unconfirmed := time.Duration(keys.AgeSeconds)*time.Second+p.Now.Sub(p.View.SeenAt), keys.ListUnconfirmed()
-	text := fmt.Sprintf("epoch %d for %s, used by %d of %d hosts",
+	text := fmt.Sprintf("number %d for %s, used by %d of %d hosts",
 		keys.PrimaryEpoch, formatAge(age), len(keys.Nodes)-len(unconfirmed), len(keys.Nodes))
 	if len(unconfirmed) > 0 {
 		text += "; not confirmed: " + scalar.JoinAtMost(unconfirmed, ", ", maxNamedHosts)
@@ -154,7 +154,7 @@ func (p TopPage) memberLines(height int) []string {
 		shown, below = shown[from:from+height-1], more-from
 	}
 	// The least important columns come last, because a narrow terminal cuts them off.
-	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "EPOCH", "PATH"}}
+	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "KEY", "PATH"}}
 	values := slices.DeleteFunc(p.View.ListReleases(), func(v activity.Value) bool { return len(v.Hosts) == 0 })
 	values = values[:min(len(values), maxValueColumns)]
 	const firstValueColumn = 2

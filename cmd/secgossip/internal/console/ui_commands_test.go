@@ -31,8 +31,8 @@ const trustedAdvice = "set a value that you trust"
 
 func TestPageOffersOnlyExactRollbacksWithTheHome(t *testing.T) {
 	for raw, want := range map[string]string{
-		"v1":       "`secgossip --home h set --wait deploy v1`",
-		"a  b":     "`secgossip --home h set --wait deploy 'a  b'`",
+		"v1":       "`secgossip --home h set deploy v1`",
+		"a  b":     "`secgossip --home h set deploy 'a  b'`",
 		"\xff\x01": "",
 		"a\x00b":   "",
 		"v1\n":     "",
@@ -64,7 +64,7 @@ func TestPageOffersNoUnfitRollback(t *testing.T) {
 func TestRollbackReachesHostsThatHandleOnlyEvents(t *testing.T) {
 	value := fitValue("deploy", "v1")
 	value.Hosts = nil
-	got, want := buildRelease(value, failedRollout("deploy", "v2"), addHome).Advice, "event --wait=done --node a deploy v1`"
+	got, want := buildRelease(value, failedRollout("deploy", "v2"), addHome).Advice, "event --node a deploy v1`"
 	if !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

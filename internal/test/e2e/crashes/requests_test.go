@@ -75,7 +75,7 @@ type reply struct {
 	stderr   string
 }
 
-// send fires the event or sets the value of r through an agent.
+// send fires the event or sets the value of r through an agent. It waits only if it has flags.
 func (tr *trial) send(at *lab.Node, r *request, flags ...string) (result reply) {
 	command, life := []string{"event"}, rpcauth.DefaultEventLife
 	switch {
@@ -86,6 +86,9 @@ func (tr *trial) send(at *lab.Node, r *request, flags ...string) (result reply) 
 	case r.hasShortLife:
 		life = shortLife
 		command = append(command, fmt.Sprint("--ttl=", life))
+	}
+	if len(flags) == 0 {
+		flags = []string{"--no-wait"}
 	}
 	command = slices.Concat(command, flags, []string{string(r.job)}, strings.Fields(r.argument))
 	begin := time.Now()

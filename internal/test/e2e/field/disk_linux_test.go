@@ -200,7 +200,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	})
 	f.awaitLogLine(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
 	// b refuses an event whose payload needs a new file. Small events fit into the space that its log has reserved.
-	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", strings.Repeat("x", 2000))
+	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--no-wait", "story", strings.Repeat("x", 2000))
 	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
 		t.Errorf("event: got %v, want exit code 1 and the reason", err)
 	}

@@ -288,7 +288,7 @@ func (f *field) checkEventsArrive(when string, at ...*host) {
 
 func (f *field) fire(at *host, payload string) {
 	f.Helper()
-	_, err := f.Ask(f.Context(), operator, at.Node, "event", "--coalesce=false", "story", payload)
+	_, err := f.Ask(f.Context(), operator, at.Node, "event", "--no-wait", "story", payload)
 	f.must(err)
 	f.firedPayloads = append(f.firedPayloads, payload)
 }

@@ -130,7 +130,7 @@ func TestNoProgramOfApplyRunsWithoutItsEntry(t *testing.T) {
 	web1.MustRun("install", "-d", "-m", "777", "/srv/runs")
 	laptop.Write("root/site/config.d/all.yaml", "handler-writable: /srv/runs\n", 0o644)
 	h.onLaptop(0, applyToFirst)
-	h.onLaptop(0, "secgossip set state 1") // a new handler runs for a value at once
+	h.onLaptop(0, "secgossip set --no-wait state 1") // a new handler runs for a value at once
 	// Each version must run only as the user of its entry, while events arrive all the time.
 	laptop.MustRun("systemd-run", "--unit=events", "--working-directory=/root", "timeout", "300", "sh", "-c",
 		"while :; do secgossip --home laptop event --coalesce=false --node web-1 work; done")

@@ -84,7 +84,7 @@ echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl res
 	h["web-3"].CutPower()
 	shows("web-1", status, `no answer from web-2, web-3`)
 	shows("web-1", "secgossip members", `(?m)^web-2 .* failed`)
-	run(h["web-1"], `secgossip event --ttl=1s deploy v3; sleep 1`) // wait until the event has expired
+	run(h["web-1"], `secgossip event --no-wait --ttl=1s deploy v3; sleep 1`) // wait until the event has expired
 	h["web-2"].Boot()
 	h["web-3"].Boot()
 	shows("web-2", "journalctl --no-pager --output=cat --unit=secgossip", `"metrics-addr" is already set at line`)

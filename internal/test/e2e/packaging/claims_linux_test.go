@@ -38,7 +38,9 @@ func (e *eventLoad) send() error {
 	command := fmt.Sprint("event --ttl 1h --coalesce=false ", e.job, " ", payload)
 	isWaiting := e.count%2 == 0
 	if isWaiting {
-		command += " --wait=done:1m"
+		command += " --wait=1m"
+	} else {
+		command += " --no-wait"
 	}
 	result, err := e.call(command)
 	if isWaiting {

@@ -109,7 +109,7 @@ func (f format) try(t *testing.T) {
 	})
 	took := time.Since(begin)
 	m.Await("the installed shim in a run", func() (string, bool) {
-		run("secgossip event --coalesce=false pause")
+		run("secgossip event --no-wait pause")
 		running, _ := m.Run("sh", "-c", "readlink /proc/[0-9]*/exe") // fails if a process exits meanwhile
 		return running, strings.Contains(running, "/bin/secgossip-shim")
 	})

@@ -26,7 +26,7 @@ func TestHistoryAgentsAndTemporaryHostsOfAReleaseSurviveTheUpgrade(t *testing.T)
 		c.must(err)
 		c.setValue(old, keeper, "first-text")
 		c.setValue(old, keeper, "second-text")
-		c.ask(keeper, "event", "--wait", "past-event")
+		c.ask(keeper, "event", "--no-wait", "past-event")
 
 		// No other agent runs, so all answers come from the disk of the keeper, which is alice's second agent.
 		c.must(temporary.Kill())

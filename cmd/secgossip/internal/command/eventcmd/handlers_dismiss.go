@@ -33,11 +33,13 @@ func dismissWarnings(ctx context.Context, e *cli.Env, s *session.Session, q ques
 	}
 	e.RecordChange("the hosts were asked to dismiss the warnings of %s", q.Name)
 	err = e.PrintResult(all, func(w io.Writer) {
-		refused := slices.DeleteFunc(slices.Clone(all.Runs), func(run cluster.JobRun) bool { return run.StopRefusal == "" })
+		refused := slices.DeleteFunc(slices.Clone(all.Runs),
+			func(run cluster.JobRun) bool { return run.StopRefusal == "" })
 		hosts := listHostsOfRuns(all, func(run cluster.JobRun) bool { return run.StopRefusal == "" })
 		writeJobRuns(w, refused)
 		if len(hosts) > 0 {
-			fmt.Fprintf(w, "Dismissed the warnings about %s on %s.\n", describeSelection(q.JobSelector), term.JoinHosts(hosts))
+			fmt.Fprintf(w, "Dismissed the warnings about %s on %s.\n",
+				describeSelection(q.JobSelector), term.JoinHosts(hosts))
 		} else if len(all.Runs) == 0 && all.HasJob && len(all.MissingNodes) == 0 {
 			fmt.Fprintf(w, "Found no failed or missed event to dismiss for %s.\n", describeSelection(q.JobSelector))
 		}

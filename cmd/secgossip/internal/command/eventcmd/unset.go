@@ -17,7 +17,7 @@ func NewUnsetCmd(e *cli.Env) *cobra.Command {
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := rpcauth.ValueRequest{Name: args[0], Unset: true}
-			return changeValue(cmd.Context(), e, e.Connect, req, handlerWait{})
+			return changeValue(cmd.Context(), e, e.Connect, req, nil)
 		},
 	}
 }

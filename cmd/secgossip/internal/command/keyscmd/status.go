@@ -57,7 +57,7 @@ func newKeysListCmd(e *cli.Env) *cobra.Command {
 }
 
 func epochRows(views []epochView) [][]string {
-	return term.TableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
+	return term.TableOf([]string{"KEY", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
 		views, func(v epochView) []string {
 			return []string{
 				fmt.Sprint(v.Number), term.SafeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
@@ -113,7 +113,7 @@ func printKeysStatus(w io.Writer, v cluster.KeysStatus) {
 	default:
 		fmt.Fprintf(w, "%s is the acting keeper.\n", term.SafeText(v.Keeper))
 	}
-	term.WriteTable(w, term.TableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes,
+	term.WriteTable(w, term.TableOf([]string{"NODE", "STATUS", "KEY", "STATE"}, v.Nodes,
 		func(n cluster.NodeEpoch) []string {
 			return []string{term.SafeText(n.Node), term.SafeText(n.Status), fmt.Sprint(n.Epoch), n.State}
 		}))

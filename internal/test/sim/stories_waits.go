@@ -1,0 +1,58 @@
+//go:build linux
+
+package sim
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/runs/await"
+)
+
+const waitsLastWithJobs = "waits last as long as their jobs"
+
+// longRun exceeds await.MaxSilence, and is below the time after which a command counts as stuck.
+const longRun = 9 * time.Minute
+
+// startLongRelease runs a command for a release that takes longRun. The command calls the first host.
+func (s *step) startLongRelease(line string) <-chan result {
+	r := s.newRelease(bySet, 0)
+	r.duration, r.begunAt = longRun, time.Now()
+	ended := make(chan result, 1)
+	args := append(strings.Fields(line), releaseName, strconv.Itoa(r.number))
+	s.users.Go(func() { ended <- s.admin.runCommand("", addressTo(s.members[0], args)...) })
+	return ended
+}
+
+// waitForLongJobs restarts the called agent during each kind of wait, around the time at which a fixed limit would end.
+func (s *step) waitForLongJobs() {
+	s.foundCluster(plainTraits(2, 1))
+	at, h := s.members[0], s.members[1]
+	for _, line := range []string{"event --node " + h.name, "event --rolling 1 --node " + h.name} {
+		ended := s.startLongRelease(line)
+		time.Sleep(await.MaxSilence - 5*time.Second)
+		at.killAgent()
+		time.Sleep(10 * time.Second)
+		at.startAgent()
+		r := <-ended
+		s.expectf(waitsLastWithJobs, r.code == 0 && r.stderr == "" && time.Since(r.begunAt) >= longRun, "%v", r)
+	}
+	r := <-s.startLongRelease("set")
+	s.expectf(waitsLastWithJobs, r.code == 0 && r.stderr == "" && time.Since(r.begunAt) >= longRun, "%v", r)
+}
+
+// waitForDeadHost cuts the power of a host during its job. The wait must end, and must not invite a second run.
+func (s *step) waitForDeadHost() {
+	s.foundCluster(plainTraits(2, 1))
+	h := s.members[1]
+	ended := s.startLongRelease("event --node " + h.name)
+	time.Sleep(longRun / 3)
+	h.cutPower()
+	lostAt := time.Now()
+	r := <-ended
+	took := time.Since(lostAt)
+	hasEndedInTime := took >= await.MaxSilence && took < await.MaxSilence+detectionTime+time.Minute
+	isHintSafe := strings.Contains(r.stderr, "outcome --wait") && !strings.Contains(r.stderr, "fire")
+	s.expectf(waitsLastWithJobs, r.code == exitSilent && hasEndedInTime && isHintSafe, "after %v: %v", took, r)
+}
