@@ -80,3 +80,37 @@ func TestEarlyCallForReceiptsMissesNoHost(t *testing.T) {
 		})
 	}
 }
+
+// oneSlotAgent has room for only one call, and gives it to the call for receipts.
+type oneSlotAgent struct {
+	secgossipv1connect.AgentServiceClient
+	followEnded chan struct{}
+}
+
+func (a *oneSlotAgent) FollowEvent(ctx context.Context, _ *secgossipv1.FollowEventRequest) (
+	secgossipv1connect.AgentServiceFollowEventClientStream, error,
+) {
+	<-ctx.Done()
+	close(a.followEnded)
+	return secgossipv1connect.AgentServiceFollowEventClientStream{}, ctx.Err()
+}
+
+func (a *oneSlotAgent) FireEvent(ctx context.Context, req *secgossipv1.FireEventRequest) (
+	*secgossipv1.FireEventResponse, error,
+) {
+	select {
+	case <-a.followEnded:
+		return a.AgentServiceClient.FireEvent(ctx, req)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestEarlyCallForReceiptsMakesRoomForItsEvent(t *testing.T) {
+	agent := openClient(t, startAgent(t))
+	agent.AgentServiceClient = &oneSlotAgent{agent.AgentServiceClient, make(chan struct{})}
+	options := client.WaitOptions{Limit: time.Second}
+	if _, err := agent.FireForWait(t.Context(), rpcauth.EventRequest{Name: "deploy"}, options); err != nil {
+		t.Errorf("got %v, expected an accepted event", err)
+	}
+}
