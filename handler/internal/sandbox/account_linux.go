@@ -15,6 +15,10 @@ type account struct {
 	uid, gid    int
 	groups      []int // supplementary groups
 	isOtherUser bool  // the user differs from the agent's user
+
+	// canSignal allows signals to the user's other processes. It is false for the default user, which all handlers
+	// share, and for the agent's user.
+	canSignal bool
 }
 
 // nobodyUID is the uid of defaultUser in most distributions. It applies in an image without /etc/passwd.
@@ -41,7 +45,9 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	case euid != 0:
 		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}
-	return account{name: name, uid: uid, gid: gid, isOtherUser: true}, refuseRoot(name, uid, gid)
+	defaultUID, _, err := lookupUser(defaultUser)
+	canSignal := err == nil && uid != defaultUID
+	return account{name: name, uid: uid, gid: gid, isOtherUser: true, canSignal: canSignal}, refuseRoot(name, uid, gid)
 }
 
 func refuseRoot(name string, uid, gid int) error {

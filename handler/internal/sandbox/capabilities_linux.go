@@ -21,7 +21,7 @@ const (
 )
 
 // dropCapabilities removes the capabilities of all threads, so that the program inherits none. All threads
-// matter, because they stay alive in process 1 of a run. If bounding is true, it also empties the bounding
+// matter, because they stay alive in the shim during the run. If bounding is true, it also empties the bounding
 // set and locks the securebits, which needs CAP_SETPCAP.
 //
 // Threat L05: no_new_privs already neutralizes set-uid files. The bounding set and the securebits are a

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
@@ -45,7 +46,7 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 			return os.ErrNotExist // simulate a kernel without swap accounting
 		}
 		return nil
-	}}
+	}, controllers{hasPids: true, hasMemory: true}}
 	g, err := c.createRunGroup(permissions{Processes: 64, Memory: 1 << 20, Scratch: 1 << 10})
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +64,7 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 	dir := writableFolder(t)
 	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), WritablePaths: []string{dir}})
-	broken := cgroups{t.TempDir(), func(string, string, string) error { return errors.New("no such controller") }}
+	broken := cgroups{t.TempDir(), func(string, string, string) error { return errors.New("no such file") }, controllers{hasPids: true}}
 	c.newGroup = broken.createRunGroup
 	if r := c.Run(t.Context(), newTestRun("x", "")); r.Err == nil || r.HasStarted {
 		t.Errorf("started %t, %v, want a refusal", r.HasStarted, r.Err)
@@ -72,8 +73,7 @@ func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 	isEmpty(t, broken.root)
 }
 
-// Threat L08: the cgroup alone kills processes that started their own session. The test uses a real cgroup
-// without limits, because the controllers may be unavailable.
+// Threat L08: the cgroup alone ends a run that has killed its shim. The test uses a real cgroup without controllers.
 func TestCgroupAloneEndsEverything(t *testing.T) {
 	needRoot(t)
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -88,10 +88,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 	if err := os.Mkdir(path, 0o755); err != nil {
 		missing.SkipPrivilegedf(t, "groups cannot be made: %v", err)
 	}
-	t.Cleanup(func() { _ = os.Remove(path) }) // normally already removed
-	if _, err := os.Stat(filepath.Join(path, "cgroup.kill")); err != nil {
-		missing.SkipPrivilegedf(t, "%v", err)
-	}
+	t.Cleanup(func() { _ = os.Remove(path) }) // fails only after a failed test
 	before514 := func(group, file, value string) error {
 		if file == "cgroup.kill" {
 			return os.ErrNotExist
@@ -99,25 +96,22 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 		return writeCgroup(group, file, value)
 	}
 	for kernel, write := range map[string]func(group, file, value string) error{"this kernel": writeCgroup, "Linux 5.10": before514} {
-		if err := os.Mkdir(path, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-			t.Fatal(err)
-		}
 		var log bytes.Buffer
 		c := newConfinement(t, Config{
-			Program: script(t, "setsid sh -c 'touch here; exec sleep 100000' >/dev/null 2>&1 &\nuntil [ -e here ]; do :; done"),
-			Logger:  slog.New(slog.NewTextHandler(&log, nil)),
+			Program: script(t, "setsid sh -c 'touch here; exec sleep 100000' >/dev/null 2>&1 &\n"+
+				"until [ -e here ]; do :; done\nkill -KILL $PPID"),
+			Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		c.isolation = noIsolation
-		c.newGroup = func(permissions) (*cgroup, error) {
-			dir, err := os.Open(path)
-			return &cgroup{path, dir, write}, err
-		}
-		r := c.Run(t.Context(), newTestRun(uniqueName(t), ""))
-		if !r.HasSucceeded() {
-			t.Errorf("%s: exit %d, %v, %s", kernel, r.ExitCode, r.Err, r.Stderr)
+		c.newGroup = (&cgroups{root: path, write: write}).createRunGroup
+		if r := c.Run(t.Context(), newTestRun(uniqueName(t), "")); r.Signal != unix.SIGKILL {
+			t.Errorf("%s: exit %d, %v, %s, expected a killed shim", kernel, r.ExitCode, r.Err, r.Stderr)
 		}
 		waitUntil(t, "nothing is left", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
-		waitUntil(t, "the group is gone", func() bool { _, err := os.Stat(path); return errors.Is(err, os.ErrNotExist) })
+		waitUntil(t, "the group is gone", func() bool {
+			groups, _ := filepath.Glob(path + "/run-*") // the pattern is valid
+			return c.dyingGroups.removeEmptyGroups() == nil && len(groups) == 0
+		})
 		if strings.Contains(log.String(), "cgroup") {
 			t.Errorf("%s: the log says that the group is still there:\n%s", kernel, log.String())
 		}
@@ -127,7 +121,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 // A killed process that waits for a disk exits only when the disk answers.
 func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 	root := t.TempDir()
-	groups := cgroups{root, func(string, string, string) error { return nil }}
+	groups := cgroups{root, func(string, string, string) error { return nil }, controllers{}}
 	var log bytes.Buffer
 	c := newConfinement(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	end := func() (process string) {

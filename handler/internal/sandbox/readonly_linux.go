@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"fmt"
+	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -44,6 +45,29 @@ func makeMountsReadOnly(writable []string) error {
 		}
 	}
 	return nil
+}
+
+// findHostMounts returns the file that lists the mounts of the host. A service of systemd has its own read-only mounts,
+// so it takes the list of systemd.
+func findHostMounts() string {
+	if os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" {
+		return "/proc/1/mounts"
+	}
+	return fmt.Sprintf("/proc/%d/mounts", os.Getpid())
+}
+
+// showHostMounts mounts the host's list of mounts over the link /proc/mounts. Otherwise a check for broken disks would
+// find all of them read-only. After an error, the link stays.
+func showHostMounts(spec *spec) {
+	if len(spec.Namespaces) == 0 {
+		return
+	}
+	list, err := unix.OpenTree(unix.AT_FDCWD, spec.HostMounts, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return
+	}
+	defer unix.Close(list)
+	_ = unix.MoveMount(list, "", unix.AT_FDCWD, "/proc/mounts", unix.MOVE_MOUNT_F_EMPTY_PATH) // follows no link
 }
 
 // outermostPaths returns the paths that are not within another path. An inner path must not become a mount point,

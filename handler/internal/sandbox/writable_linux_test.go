@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
 func TestEachRunFollowsTheLinkOfRoot(t *testing.T) {
@@ -60,4 +63,21 @@ func TestFolderOfAllRunsIsRefusedByNameAndItsSubfolderWorks(t *testing.T) {
 	}
 	mkdir(t, root+"/handlers", 0o777)
 	selfTestLayers(t, newConfinement(t, Config{ScratchRoot: root, WritablePaths: []string{root + "/handlers"}}))
+}
+
+// mv would copy the file, so the test uses a hard link, for which the kernel has the same rule.
+func TestMoveWithinAWritableFolderIsAtomic(t *testing.T) {
+	needNamespaces(t)
+	for abi := range min(confine.LandlockABI(), 2) + 1 {
+		dir := writableFolder(t)
+		text := "cd " + dir + " && mkdir new live && echo x > new/page && ln new/page live/page"
+		c := newConfinement(t, Config{Program: script(t, text), WritablePaths: []string{dir}})
+		if !c.isolation.hasUserNamespace() {
+			missing.Skipf(t, "needs user namespaces")
+		}
+		c.landlock = abi
+		if r := c.Run(t.Context(), newTestRun("x", "")); !r.HasSucceeded() {
+			t.Errorf("Landlock ABI %d: exit %d, %v, %s", abi, r.ExitCode, r.Err, r.Stderr)
+		}
+	}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/parse/cmdline"
 )
 
 // listProcessesWith returns the processes that have text in their arguments.
@@ -93,7 +95,8 @@ func TestJobKeepsItsOutputUntilTheGuardKillsIt(t *testing.T) {
 // Threat L14. The gate gets no line if the agent is killed before the guard has the process id.
 func TestCommandStartsOnlyAfterItsGateOpens(t *testing.T) {
 	for input, want := range map[string]string{"": "", "\n": "started\n"} {
-		cmd := newShellCommand(t.Context(), "/bin/sh", "-c", "echo started")
+		cmd := newShellCommand(t.Context(), "/bin/sh", "-c")
+		cmd.Env = append(cmd.Env, cmdline.FormatVariable("", "echo started"))
 		cmd.Stdin = strings.NewReader(input)
 		if got, err := cmd.CombinedOutput(); string(got) != want {
 			t.Errorf("input %q: got %q and %v, want %q", input, got, err, want)

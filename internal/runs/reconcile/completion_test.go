@@ -82,3 +82,18 @@ func TestValuesWithOneNumberCannotAlternate(t *testing.T) {
 		t.Errorf("got runs for %q, want one for b and then one for a", ran)
 	}
 }
+
+func TestSuspendedValueRunsOnlyAfterAReload(t *testing.T) {
+	var tracker Tracker
+	now := time.Now()
+	tracker.ClaimRun(release(1), now)
+	tracker.SuspendRetries(release(1))
+	tracker.EndRun(release(1), nil, "refused", now)
+	if isDue, next := tracker.ClaimRun(release(1), now.Add(2*maxPause)); isDue || !next.IsZero() {
+		t.Errorf("got due %t and the next run at %s, expected neither", isDue, next)
+	}
+	tracker.CancelBackoff()
+	if isDue, _ := tracker.ClaimRun(release(1), now); !isDue {
+		t.Error("got no run after CancelBackoff, expected one")
+	}
+}

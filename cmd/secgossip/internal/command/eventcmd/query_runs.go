@@ -33,26 +33,32 @@ func askForRuns(ctx context.Context, s *session.Session, queryID string, nodes [
 	return asked.ByHost
 }
 
-// printOutput prints the output of the runs on the first hosts that have any, and returns it for the JSON. The lines go
-// to stderr, so that no script takes them for answers.
+// printOutput prints the output and the notes of the runs, and returns the output for the JSON. It stops after
+// maxQueryOutputHosts hosts that have any. The lines go to stderr, so that no script takes them for answers.
 func (h hostRuns) printOutput(e *cli.Env, nodes []string) console.Outputs {
 	outputs := make(console.Outputs)
-	printLine := func(line string) { fmt.Fprintln(e.Stderr, line) }
+	printedHosts := make(map[string]bool)
 	for _, node := range nodes {
+		printLine := func(line string) {
+			printedHosts[node] = true
+			fmt.Fprintln(e.Stderr, line)
+		}
 		for _, run := range h[node].GetRuns() {
 			stdout := console.Chunk{Text: run.GetStdout(), SkippedBytes: run.GetStdoutOmitted()}
 			stderr := console.Chunk{Text: run.GetStderr(), SkippedBytes: run.GetStderrOmitted()}
-			if len(stdout.Text)+len(stderr.Text) == 0 {
-				continue
+			if len(stdout.Text)+len(stderr.Text) > 0 {
+				outputs.Add(node, stdout, stderr)
 			}
-			outputs.Add(node, stdout, stderr)
 			console.PrintLines(printLine, node, stdout.Text)
 			console.PrintLines(printLine, node, stderr.Text)
 			if skipped := stdout.SkippedBytes + stderr.SkippedBytes; skipped > 0 {
 				printLine(console.DescribeSkipped(node, skipped))
 			}
+			for _, note := range run.GetNotes() {
+				printLine(console.FormatNote(node, note))
+			}
 		}
-		if len(outputs) == maxQueryOutputHosts {
+		if len(printedHosts) == maxQueryOutputHosts {
 			break
 		}
 	}
