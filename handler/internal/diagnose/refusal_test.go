@@ -46,7 +46,7 @@ func TestRefusedSocketGetsOneNoteWithItsSetting(t *testing.T) {
 		sandbox.RefusedNetwork: "`network: yes`", sandbox.RefusedUnixSocket: "`unix-sockets: yes`",
 		sandbox.RefusedSyslog: "`unix-sockets: yes`",
 	} {
-		stderr := sandbox.Output{Head: []byte("connect: Operation not permitted")}
+		stderr := sandbox.Output{Head: []byte("a: Operation not permitted\nb: Address family not supported")}
 		notes, isIncomplete := collectNotes(Run{}, sandbox.Result{Refused: sandbox.Refusals{Kinds: kind}, Stderr: stderr})
 		if len(notes) != 1 || !strings.Contains(notes[0], setting) || !isIncomplete {
 			t.Errorf("%d: got the notes %q, incomplete %t, expected one note with %s", kind, notes, isIncomplete, setting)

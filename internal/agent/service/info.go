@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"runtime"
+	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
 )
 
 // GetInfo returns the agent's statistics, grouped into sections as in `serf info`.
@@ -20,12 +23,11 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 			"goroutines": fmt.Sprint(runtime.NumGoroutine()),
 			"cpu_count":  fmt.Sprint(runtime.NumCPU()),
 		},
-		"tags":           s.Node.Tags(),
-		"event_handlers": {},
-		"sandbox":        {},
-		"confinement":    {},
-		"rpc":            {},
-		"providers":      s.Providers(),
+		"tags":        s.Node.Tags(),
+		"sandbox":     {},
+		"confinement": {},
+		"rpc":         {},
+		"providers":   s.Providers(),
 	}
 	for name, count := range s.Counters() {
 		sections["rpc"][name] = fmt.Sprint(count)
@@ -36,6 +38,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	// The status comes first, so that the node's problems are current. After an error, it is the previous status.
 	status, _ := s.Runner.Status()
 	maps.Copy(sections, s.Node.Info())
+	sections["event_handlers"] = describeHandlers(status.Handlers)
 	sections["agent"]["rpc_addr"] = s.RPCAddr
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
@@ -47,13 +50,29 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 				out.MissingLayers = append(out.MissingLayers, layer)
 			}
 		}
-		sections["event_handlers"][fmt.Sprintf("%d %s", h.GetNumber(), reported.Spec)] =
-			fmt.Sprintf("%d runs, %d failures, %d waiting, %d dropped%s", h.GetRuns(), h.GetFailures(), h.GetWaiting(), h.GetDropped(), degradedText(h))
 	}
 	for name, values := range sections {
 		out.Sections[name] = &secgossipv1.InfoSection{Values: values}
 	}
 	return out, nil
+}
+
+// describeHandlers returns the section event_handlers.
+func describeHandlers(handlers []link.Handler) map[string]string {
+	section := make(map[string]string)
+	for _, reported := range handlers {
+		h := reported.Record
+		key := fmt.Sprintf("%d %s", h.GetNumber(), HideCommandInSpec(reported.Spec))
+		section[key] = fmt.Sprintf("%d runs, %d failures, %d waiting, %d dropped%s",
+			h.GetRuns(), h.GetFailures(), h.GetWaiting(), h.GetDropped(), degradedText(h))
+	}
+	return section
+}
+
+// HideCommandInSpec returns the spec of a handler without its command line, which only the grant monitor may show.
+func HideCommandInSpec(spec string) string {
+	filters, program, _ := strings.Cut(spec, "=")
+	return filters + "=" + handler.HideCommandLine(program)
 }
 
 // degradedText returns the suffix for the info line of a degraded handler, or "" for a healthy handler.

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -47,5 +48,14 @@ func TestRunsForAnotherHostOmitCommandLines(t *testing.T) {
 	}
 	if want := []string{"...", "/srv/deploy", "...", "/srv/deploy"}; !slices.Equal(got, want) {
 		t.Errorf("got the programs %q, want %q", got, want)
+	}
+}
+
+// Threat L15: an auditor may call GetInfo.
+func TestInfoOmitsCommandLines(t *testing.T) {
+	section := describeHandlers([]link.Handler{{Spec: "user:a=TOKEN=hunter2 /srv/deploy"}, {Spec: "user:b=/srv/deploy"}})
+	got := slices.Sorted(maps.Keys(section))
+	if expected := []string{"0 user:a=...", "0 user:b=/srv/deploy"}; !slices.Equal(got, expected) {
+		t.Errorf("got the handlers %q, expected %q", got, expected)
 	}
 }

@@ -14,7 +14,6 @@ import (
 func isClusterCommand(cmd *cobra.Command) bool {
 	name := pathOf(cmd)
 	return session.Commands[name].CanFailOver ||
-		(name == "handlers runs" && cmd.Flags().Changed("node")) ||
 		(name == "handlers" && cmd.Flag("all").Value.String() == "true")
 }
 

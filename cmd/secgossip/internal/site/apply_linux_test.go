@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
@@ -74,7 +76,7 @@ func expectReport(t *testing.T, home string, order Order, want Report) Report {
 	t.Helper()
 	got, err := Apply(homedir.Home(home), order, new(fakeAgent))
 	must(t, err)
-	want.HasAgent = true
+	want.HasAgent, want.hasKnownFile = true, got.hasKnownFile
 	if want.Copies != "" {
 		want.Copies = cmp.Or(got.Copies, want.Copies) // the name is random
 	}
@@ -103,10 +105,44 @@ func TestApplyLosesNoFileOfTheAdministrator(t *testing.T) {
 	expectReport(t, home, order, Report{OnlyOnHost: want.OnlyOnHost})
 
 	writeFiles(t, home, "signers/edited", "by hand")
-	foreign := []string{"signers/edited", "signers/equal", "signers/other"}
+	foreign := []string{"signers/edited", "signers/other"}
 	expectReport(t, home, Order{Files: filesOf("signers/replaced", "2")},
-		Report{Changed: want.Changed, OnlyOnHost: append([]string{"handlers/a"}, foreign...)})
-	expectReport(t, home, Order{Prune: true}, Report{Removed: []string{"handlers/a", "signers/replaced"}, OnlyOnHost: foreign})
+		Report{Changed: want.Changed, OnlyOnHost: []string{"handlers/a", "signers/edited", "signers/equal", "signers/other"}})
+	removed := []string{"handlers/a", "signers/equal", "signers/replaced"}
+	copies = expectReport(t, home, Order{Prune: true}, Report{Removed: removed, OnlyOnHost: foreign, Copies: "a folder"}).Copies
+	expectTree(t, copies, map[string]string{
+		"handlers/a": "-rwxr-xr-x " + script, "signers/equal": "-rw-r--r-- 1", "signers/replaced": "-rw-r--r-- 2",
+	})
+}
+
+func TestHostListRemovesFilesUnlessThatLooksLikeAMistake(t *testing.T) {
+	home := newHome(t)
+	entry := "handlers: [{name: a, signers: " + home + "/signers/ops}]"
+	protected := filesOf("handlers/a", script, "config.d/a.yaml", entry)
+	apply := func(files []File) Order { return Order{Files: files, IsComplete: true} }
+	mustApply(t, home, apply(slices.Concat(protected, filesOf("handlers/b", script))), new(fakeAgent))
+	if got := mustApply(t, home, apply(protected), new(fakeAgent)); !slices.Equal(got.Removed, []string{"handlers/b"}) {
+		t.Errorf("removed %q, expected the deleted handler", got.Removed)
+	}
+	expectMistake(t, home, apply(protected[:1]), new(fakeAgent), "would lose their signers: handlers/a")
+	expectMistake(t, home, apply(filesOf("handlers/c", script)), new(fakeAgent), "would remove all files")
+	expectMistake(t, home, apply(nil), new(fakeAgent), "would remove all files")
+	if got := mustApply(t, home, Order{IsComplete: true, Prune: true}, new(fakeAgent)); len(got.Removed) != 2 {
+		t.Errorf("removed %q with --prune, expected both files", got.Removed)
+	}
+}
+
+func TestNoProgramDisplacesAnother(t *testing.T) {
+	var files []File
+	for i := range settings.MaxFolderHandlers + 1 {
+		files = append(files, File{fmt.Sprint("handlers/job-", i), []byte(script)})
+	}
+	if err := checkFiles(files); err == nil || checkFiles(files[1:]) != nil {
+		t.Errorf("got %v, expected a refusal of only the last program", err)
+	}
+	home := newHome(t, "handlers/own", script)
+	must(t, os.Chmod(home+"/handlers/own", 0o755))
+	expectMistake(t, home, Order{Files: files[1:]}, new(fakeAgent), "more than 256 programs")
 }
 
 func TestCheckRefusesWithThePathsOfTheHome(t *testing.T) {

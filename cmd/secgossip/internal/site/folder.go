@@ -4,7 +4,7 @@
 // The package keeps these files in the home:
 //
 //	applied/files.json        the hash of each file that Apply has written
-//	applied/replaced-TIME/    the replaced files that Apply had not written
+//	applied/replaced-TIME/    the removed files, and the replaced files that Apply had not written
 //	staging.tmp-apply/        the new and the former files during a change; a backup omits this name
 package site
 
@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
@@ -89,7 +90,16 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 	if !hasFolder {
 		return nil, nil, fmt.Errorf("%q has no %s; specify the folder that contains them", root, folderList)
 	}
-	return files, append(notes, listFileNotes(files)...), checkFiles(files)
+	return files, append(notes, listFileNotes(files)...), errors.Join(checkFiles(files), checkJobs(root, files))
+}
+
+// checkJobs returns the errors of settings.CheckJobs for the files in the folder root.
+func checkJobs(root string, files []File) error {
+	var mistakes []error
+	for _, f := range listSettingsFiles(files) {
+		mistakes = append(mistakes, settings.CheckJobs(filepath.Join(root, f.Name), f.Content))
+	}
+	return errors.Join(mistakes...)
 }
 
 const folderList = "handlers, config.d or signers folder"
@@ -123,6 +133,10 @@ func checkFiles(files []File) error {
 	if len(files) > maxFiles {
 		return fmt.Errorf("the folder has %d files, but the limit is %d", len(files), maxFiles)
 	}
+	if programs := lists.NamesWhere(files, File.nameIfProgram); len(programs) > settings.MaxFolderHandlers {
+		return fmt.Errorf("the handlers folder has %d programs, but the limit is %d; install further programs "+
+			"separately and refer to them in config.d", len(programs), settings.MaxFolderHandlers)
+	}
 	var problems []error
 	size, isTaken := 0, make(map[string]bool)
 	for _, f := range files {
@@ -139,6 +153,10 @@ func checkFiles(files []File) error {
 		isTaken[f.Name] = true
 	}
 	return errors.Join(problems...)
+}
+
+func (f File) nameIfProgram() (name string, isProgram bool) {
+	return f.Name, path.Dir(f.Name) == folderHandlers && !settings.IsDataName(path.Base(f.Name))
 }
 
 // findFlaw returns the end of a sentence that refuses the file, or "".

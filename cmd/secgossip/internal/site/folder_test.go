@@ -1,6 +1,7 @@
 package site
 
 import (
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -127,5 +128,26 @@ func TestFileNameMayLookLikeACommandOfACISystem(t *testing.T) {
 	writeFiles(t, root, "handlers/::notes ##[1]", script)
 	if _, _, err := ReadFolder(root); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestLaptopRefusesLikelyMistakesInJobs(t *testing.T) {
+	const action = "actions:\n  a:\n    on: user:a\n    user: root\n    run: |\n      "
+	for text, expected := range map[string]string{
+		action + "dump | gzip\n":                        "line 2: actions: \"a\": the shell ignores",
+		action + "set -o pipefail\n      dump | gzip\n": "",
+		action + "cd /srv; make\n":                      "`set -e;`",
+		action + "set -e; cd /srv; make\n":              "",
+		action + "cd /srv; make\n      make install\n":  "",
+		"actions: {a: dump | gzip}":                     "give the action a `user`",
+		"handlers: [{name: a, run: cat}]":               "without `on`",
+		"handlers: [{name: a, on: '*', run: a | b; c}]": "",
+		"handlers: [{name: a}, {run: cat}]":             "",
+	} {
+		root := t.TempDir()
+		writeFiles(t, root, "config.d/a.yaml", text)
+		if _, _, err := ReadFolder(root); (err == nil) != (expected == "") || !strings.Contains(fmt.Sprint(err), expected) {
+			t.Errorf("%q: got %v, expected %q", text, err, expected)
+		}
 	}
 }

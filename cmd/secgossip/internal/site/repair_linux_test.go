@@ -43,7 +43,7 @@ func TestPruneKeepsTheEntryOfAProtectedProgramOfTheHost(t *testing.T) {
 		want.OnlyOnHost = want.LostSigners
 		expectReport(t, home, Order{Prune: true, IsDryRun: true, IsCheck: true}, want)
 		must(t, os.Remove(home+"/handlers/wipe"))
-		expectReport(t, home, Order{Prune: true}, Report{Removed: want.Removed})
+		expectReport(t, home, Order{Prune: true}, Report{Removed: want.Removed, Copies: "a folder"})
 	}
 }
 

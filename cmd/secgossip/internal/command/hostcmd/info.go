@@ -25,6 +25,7 @@ func NewInfoCmd(e *cli.Env) *cobra.Command {
   secgossip info --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.CallAgentOrSnapshot(cmd.Context(), func(ctx context.Context, s *session.Session) error {
+				e.AnnounceShownHost(s)
 				answer, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 				if err != nil {
 					return err

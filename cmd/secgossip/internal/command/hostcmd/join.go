@@ -43,7 +43,7 @@ func NewJoinCmd(e *cli.Env) *cobra.Command {
 					"to use an invitation, run {} and paste it", problem.Here("secgossip enroll"))
 			}
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
-				announceHost(e, s, "passing the addresses to")
+				e.AnnounceHost(s, "passing the addresses to")
 				return joinMembers(ctx, e, s, args)
 			})
 		},

@@ -31,7 +31,7 @@ func NewReloadCmd(e *cli.Env) *cobra.Command {
 				return reloadService(cmd.Context(), e)
 			}
 			return e.CallWithSocket(cmd.Context(), func(ctx context.Context, s *session.Session) error {
-				announceHost(e, s, "reloading")
+				e.AnnounceHost(s, "reloading")
 				answer, err := s.Reload(ctx, new(secgossipv1.ReloadRequest))
 				if err != nil {
 					return err

@@ -15,7 +15,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
-	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -25,7 +24,7 @@ func NewTagsCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tags",
 		Short: "Change the tags of the agent's host",
-		Example: `  # Set one tag and delete another
+		Example: `  # On a host, set one tag and delete another
   secgossip tags --set role=web --delete canary`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
@@ -40,12 +39,11 @@ func NewTagsCmd(e *cli.Env) *cobra.Command {
 					return fmt.Errorf("%w: --delete %w", session.ErrUsage, err)
 				}
 			}
-			if home, err := e.Home(); err == nil && home.HasNodeAlone() {
-				e.Warn("this host has no client credentials; edit `tag` in config.yaml instead, then run {}",
-					problem.Here("secgossip reload"))
+			if err := e.CheckHostOfTags(); err != nil {
+				return err
 			}
 			return e.CallAgent(cmd.Context(), func(ctx context.Context, s *session.Session) error {
-				announceHost(e, s, "changing the tags of")
+				e.AnnounceHost(s, "changing the tags of")
 				warnOfMissingTags(ctx, e, s, deleted)
 				answer, err := s.UpdateTags(ctx, &secgossipv1.UpdateTagsRequest{Set: tags, Delete: deleted})
 				if err != nil {

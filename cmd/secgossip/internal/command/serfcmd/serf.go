@@ -52,6 +52,12 @@ func RunSerf(e *cli.Env, args []string, limit time.Duration) int {
 		Stderr: e.Stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
 			e = e.CopyWithAddr(addr) // also for Hint
+			checkHost := map[string]func() error{"leave": e.CheckLeavingHost, "tags": e.CheckHostOfTags}
+			if check := checkHost[args[0]]; check != nil {
+				if err := check(); err != nil {
+					return serf.Agent{}, err
+				}
+			}
 			open := e.Connect
 			if (args[0] == "members" || args[0] == "info") && e.IsHandlerWithoutClient() {
 				open = session.OpenSnapshot

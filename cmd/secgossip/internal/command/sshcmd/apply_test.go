@@ -23,7 +23,7 @@ func TestReportOfAHostCannotImitateAnotherHost(t *testing.T) {
 	}
 }
 
-func TestCheckSuggestsPruneOnlyIfItWouldRemoveAFile(t *testing.T) {
+func TestCheckNeverSuggestsPrune(t *testing.T) {
 	files := []string{"handlers/greet"}
 	for _, c := range []struct {
 		viaLists []string
@@ -32,12 +32,12 @@ func TestCheckSuggestsPruneOnlyIfItWouldRemoveAFile(t *testing.T) {
 	}{
 		{nil, appliedView{Changed: files}, "without --check"},
 		{nil, appliedView{OnlyOnHost: files}, "without --check. If a file exists only on the host"},
-		{nil, appliedView{Removed: files}, "with --prune instead of --check"},
+		{nil, appliedView{Removed: files}, "without --check"},
 		{[]string{"web-1,web-2"}, appliedView{Removed: files}, "without --check"},
 	} {
 		err := newOutdatedError(&hostChoice{viaLists: c.viaLists}, []string{"web-2"}, []appliedView{{}, c.result})
 		got := problem.FixOf(err).String()
-		if !strings.Contains(got, c.want) || strings.Contains(got, "--prune") != strings.Contains(c.want, "--prune") {
+		if !strings.Contains(got, c.want) || strings.Contains(got, "--prune") {
 			t.Errorf("%+v: got the hint %q, want %q", c.result, got, c.want)
 		}
 	}

@@ -29,6 +29,7 @@ func NewMonitorCmd(e *cli.Env) *cobra.Command {
 			}
 			open := func(ctx context.Context, s *session.Session) (session.Receiver[*secgossipv1.StreamLogsResponse],
 				error) {
+				e.AnnounceShownHost(s)
 				return s.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: strings.ToLower(least.String())})
 			}
 			return followStream(cmd.Context(), e, open, showLog)
