@@ -19,13 +19,13 @@ func TestTimeoutOfBuiltinQueriesGrowsWithTheCluster(t *testing.T) {
 		isHeld, hasFixedTimeout bool
 		want                    time.Duration
 	}{
-		"small cluster":          {199, 10 * second, time.Hour, false, false, 3 * second},
+		"small cluster":          {199, 10 * second, time.Hour, false, false, 5 * second},
 		"large cluster":          {1000, 10 * second, time.Hour, false, false, 8 * second},
 		"limit of the client":    {4096, 10 * second, time.Hour, false, false, 8 * second},
-		"patient client":         {4096, time.Minute, time.Hour, false, false, 23 * second},
+		"patient client":         {4096, time.Minute, time.Hour, false, false, 25 * second},
 		"deadline of the caller": {1000, 10 * second, 5 * second, false, false, 4 * second},
 		"held query":             {1000, time.Hour, time.Hour, true, false, outcome.HoldTimeout},
-		"chosen by a program":    {1000, 10 * second, time.Hour, false, true, 3 * second},
+		"chosen by a program":    {1000, 10 * second, time.Hour, false, true, 5 * second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tc.deadline)

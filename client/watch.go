@@ -99,7 +99,7 @@ func (c *Client) readStream(
 	for {
 		batch, err := stream.Receive()
 		if err != nil {
-			return replaceErrorIfStopped(err, "the agent has stopped")
+			return replaceErrorIfStopped(err, "further events arrived")
 		}
 		if err := onBatch(batch); err != nil {
 			return err

@@ -63,7 +63,7 @@ func TestWatchEventsReportsEachGapAndEndsForAMissingGrant(t *testing.T) {
 		}
 	}
 	want := []string{
-		"user:a epoch", "the agent has stopped",
+		"user:a epoch", "the agent closed the connection before further events arrived",
 		"7 records were lost because they were not read in time", "user:a epoch", "expired",
 		"user:a epoch", "no grant",
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
@@ -62,7 +63,7 @@ func (l *droppingListener) Accept() (net.Conn, error) {
 func TestAClientDoesNotWaitForAnAgentThatIsNotThere(t *testing.T) {
 	refused, tries := errors.New("connection refused"), 0
 	d := dialer{dial: func(context.Context, string, string) (net.Conn, error) { tries++; return nil, refused }}
-	if _, err := d.DialTLS(t.Context(), "tcp", "127.0.0.1:1"); !errors.Is(err, refused) || tries != 1 {
+	if _, err := d.DialTLS(newDialContext(t), "tcp", "127.0.0.1:1"); !errors.Is(err, refused) || tries != 1 {
 		t.Errorf("it tried %d times: %v", tries, err)
 	}
 }
@@ -83,11 +84,15 @@ func TestRefusedClientReceivesTheTLSAlert(t *testing.T) {
 	config.NextProtos = []string{"h2"}
 	config.Certificates, config.GetClientCertificate = nil, nil
 	d := dialer{config: config, dial: new(net.Dialer).DialContext}
-	conn, err := d.DialTLS(t.Context(), "tcp", inner.Addr().String())
+	conn, err := d.DialTLS(newDialContext(t), "tcp", inner.Addr().String())
 	if err == nil {
 		conn.Close()
 	}
 	if err == nil || !strings.Contains(err.Error(), "remote error: tls: ") {
 		t.Errorf("got %v, want the agent's refusal", err)
 	}
+}
+
+func newDialContext(t *testing.T) context.Context {
+	return context.WithValue(t.Context(), dialOrderKey{}, dialOrder{deadline: time.Now().Add(DefaultTimeout)})
 }

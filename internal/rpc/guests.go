@@ -3,13 +3,9 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
-	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/slots"
 )
-
-// guestTimeout limits an enrollment after its handshake, as on the gossip port.
-const guestTimeout = 10 * time.Second
 
 // Guests serves invited clients, which have no certificate yet. A guest sends a preamble before its TLS handshake.
 type Guests struct {
@@ -22,7 +18,7 @@ type Guests struct {
 func (l *Listener) ServeGuests(guests Guests) { l.guests.Store(&guests) }
 
 // serveGuest serves and closes a connection that begins with a valid preamble, and reports whether it has done so. The
-// connection keeps its slot for unauthenticated peers, and its source gets no further slots.
+// connection keeps its slot for unauthenticated peers, and its source gets no further slots. The end of ctx closes it.
 func (l *Listener) serveGuest(ctx context.Context, raw *slots.Conn) bool {
 	guests := l.guests.Load()
 	var preamble [32]byte
@@ -35,12 +31,12 @@ func (l *Listener) serveGuest(ctx context.Context, raw *slots.Conn) bool {
 	}
 	defer raw.Release()
 	defer raw.Close()
-	defer context.AfterFunc(l.ctx, func() { raw.Close() })()
+	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	raw.MarkHello()
 	_, _ = raw.Read(preamble[:]) // discards the bytes of Peek
 	conn, err := raw.Handshake(ctx, guests.TLS)
 	l.panics.Record(err)
-	if err == nil && conn.SetDeadline(time.Now().Add(guestTimeout)) == nil && serve(conn) == nil {
+	if err == nil && serve(conn) == nil {
 		conn.Close()
 	} else {
 		l.droppedCount.Add(1)

@@ -23,7 +23,7 @@ const (
 	// dialPause is the initial pause before a redial, with ±50% jitter. It doubles up to maxDialPause.
 	dialPause    = 20 * time.Millisecond
 	maxDialPause = 500 * time.Millisecond
-	// dialRetryTimeout limits the redials of a call without a deadline, and the redials of a peer that may be no agent.
+	// dialRetryTimeout limits the redials of a peer that closes each connection at once, and so may be no agent.
 	dialRetryTimeout = 8 * time.Second
 
 	// retryHeader marks the response on a connection that exceeds the quota.
@@ -38,12 +38,12 @@ func (t redialTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, rule, limit := r.Context(), ruleOf(r.URL.Path), time.Now().Add(dialRetryTimeout)
 	deadline, hasDeadline := ctx.Deadline()
 	if !hasDeadline {
-		deadline = limit
+		deadline = time.Now().Add(DefaultTimeout)
 	}
 	isEarly := rule == repeatAfterLoss || rule == readsHost
 	for pause := dialPause; ; pause = min(2*pause, maxDialPause) {
 		begun := time.Now()
-		response, isAccepted, err := t.sendOnce(r, isEarly)
+		response, isAccepted, err := t.sendOnce(r, dialOrder{deadline, isEarly})
 		var mayRedial bool
 		switch {
 		case err == nil:
@@ -72,17 +72,17 @@ func (t redialTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// sendOnce sends a request. Unless isEarly is set, it first waits for the agent's first record. isAccepted reports
-// whether the agent has accepted the connection.
-func (t redialTransport) sendOnce(r *http.Request, isEarly bool) (_ *http.Response, isAccepted bool, _ error) {
+// sendOnce sends a request. Unless order.isEarly is set, it first waits for the agent's first record. isAccepted
+// reports whether the agent has accepted the connection.
+func (t redialTransport) sendOnce(r *http.Request, order dialOrder) (_ *http.Response, isAccepted bool, _ error) {
 	var conn *peekConn
 	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
 		conn = got.Conn.(*tls.Conn).NetConn().(*peekConn)
-		if !isEarly {
+		if !order.isEarly {
 			conn.awaitAcceptance(r.Context()) // an early call may have opened this connection
 		}
 	}})
-	response, err := t.Transport.RoundTrip(r.WithContext(context.WithValue(ctx, earlyKey{}, isEarly)))
+	response, err := t.Transport.RoundTrip(r.WithContext(context.WithValue(ctx, dialOrderKey{}, order)))
 	return response, conn != nil && conn.isAccepted.Load(), err
 }
 

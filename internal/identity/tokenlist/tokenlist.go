@@ -27,6 +27,20 @@ type Folder string
 // not save renewed tokens, for example because each CI job unpacks the client from a secret.
 func (f Folder) ReusedFolder() Folder { return f + ".reused" }
 
+// AddRepetition records that a client has presented a token although it was already renewed. One repetition may follow
+// a lost answer, so only the second repetition adds the token to ReusedFolder.
+func (f Folder) AddRepetition(raw []byte, token *rpcauth.Token) error {
+	repeated := f + ".repeated"
+	if _, err := os.Lstat(repeated.pathOf(token)); err == nil {
+		return f.ReusedFolder().Add(raw)
+	}
+	return repeated.Add(raw)
+}
+
+func (f Folder) pathOf(token *rpcauth.Token) string {
+	return filepath.Join(string(f), fmt.Sprintf("%d-%s", token.NotAfter.Unix(), token.IDText()))
+}
+
 // MaxTokens is the maximum number of tokens in a folder. Add removes the tokens that expire first.
 const MaxTokens = 10_000
 
@@ -55,8 +69,7 @@ func (f Folder) Add(raw []byte) error {
 		}
 		former = former || same
 	}
-	name := fmt.Sprintf("%d-%s", token.NotAfter.Unix(), token.IDText())
-	err = disk.WriteNew(filepath.Join(string(f), name), []byte(rpcauth.TokenText(raw)+"\n"), 0o600)
+	err = disk.WriteNew(f.pathOf(token), []byte(rpcauth.TokenText(raw)+"\n"), 0o600)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}

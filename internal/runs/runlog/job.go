@@ -21,7 +21,7 @@ func (l *Log) Begin(ref Ref, isIdempotent, holdsInput bool) error {
 	if ref == (Ref{}) {
 		return nil
 	}
-	if err := l.checkWritable(); err != nil {
+	if err := l.checkRoom(ref); err != nil {
 		return err
 	}
 	hasBegun := false
@@ -45,14 +45,17 @@ func (l *Log) Begin(ref Ref, isIdempotent, holdsInput bool) error {
 	return nil
 }
 
-// checkWritable returns an error if the file has not been read, or if there are too many records.
-func (l *Log) checkWritable() error {
+// checkRoom returns an error if the file has not been read, or if there is no room for the start of a job.
+func (l *Log) checkRoom(ref Ref) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.records) > maxRecords {
 		return fmt.Errorf("more than %d events have run here and not yet expired", maxRecords)
 	}
-	return l.loadLocked()
+	if err := l.loadLocked(); err != nil {
+		return err
+	}
+	return l.file.takeRation(ref.Key)
 }
 
 // Withdraw lets a job wait again, because its program has not started.

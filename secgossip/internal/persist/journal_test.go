@@ -62,8 +62,50 @@ func TestJournalForgetsExpiredEvents(t *testing.T) {
 			t.Error("an event is remembered when no clock can make it valid again")
 		}
 	})
-	if info, err := os.Stat(path); err != nil || info.Size() != 2*EntrySize {
-		t.Errorf("the file has %v bytes (%v), want only its owner and its start time", info.Size(), err)
+	if size := len(readEntries(t, path)); size != 2*EntrySize {
+		t.Errorf("the entries have %d bytes, expected only the owner and the start time", size)
+	}
+}
+
+// readEntries returns a journal file without its reserve.
+func readEntries(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	used := len(bytes.TrimRight(content, "\x00"))
+	return content[:(used+EntrySize-1)/EntrySize*EntrySize]
+}
+
+func TestEntryTornByAPowerCutIsNoDamage(t *testing.T) {
+	const start = sectorSize / EntrySize * EntrySize // of the first entry that lies in two sectors
+	for name, test := range map[string]struct {
+		from, to  int
+		isDamaged bool
+	}{
+		"first sector lost":  {start, sectorSize, false},
+		"second sector lost": {sectorSize, start + EntrySize, false},
+		"other bytes lost":   {start + EntrySize - 4, start + EntrySize, true},
+	} {
+		path := filepath.Join(t.TempDir(), JournalFile)
+		j := openTestJournal(t, path, journalNow)
+		for key := range byte(20) {
+			accept(t, j, key+1, true)
+		}
+		content := readEntries(t, path)
+		clear(content[test.from:test.to])
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j, err := OpenJournal(path, journalCluster, journalNow)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if (j.DamageError() != nil) != test.isDamaged || j.Len() != 19 {
+			t.Errorf("%s: got %d events and the damage %v, expected 19 events", name, j.Len(), j.DamageError())
+		}
+		j.Close()
 	}
 }
 
@@ -146,10 +188,7 @@ func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
 	for key := range byte(3) {
 		accept(t, j, key+1, true)
 	}
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	whole := readEntries(t, path)
 	for n := range len(whole) + 1 {
 		if err := os.WriteFile(path, whole[:n], 0o600); err != nil {
 			t.Fatal(err)
@@ -436,8 +475,8 @@ func TestJournalFileShrinksWhileRunning(t *testing.T) {
 			t.Fatalf("got %t, %v, want it accepted", ok, err)
 		}
 	})
-	if info, err := os.Stat(path); err != nil || info.Size() != 3*EntrySize {
-		t.Errorf("the file has %d bytes (%v), want whose it is and two events", info.Size(), err)
+	if size := len(readEntries(t, path)); size != 3*EntrySize {
+		t.Errorf("the entries have %d bytes, expected the owner and two events", size)
 	}
 	// The events from before and after the rewrite survive a restart.
 	j := openTestJournal(t, path, later)

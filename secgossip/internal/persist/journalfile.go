@@ -2,6 +2,7 @@ package persist
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -45,16 +46,20 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			}
 			dropEarliestExpiring(j.acceptedEvents, maxJournalEvents)
 			// The owner entry and the entry with sinceKey are not events.
-			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournalEvents
-			return damaged, damaged == 0 && len(entry) == 0 && isSinceCurrent && isMostlyLive, nil
+			used := int(j.size / EntrySize)
+			isMostlyLive := used-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && used <= maxJournalEvents
+			return damaged, damaged == 0 && isZero(entry) && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
 			return 0, false, err
 		}
+		if isZero(entry) {
+			continue // the reserve, or an unsynced entry of AcceptWithoutSync after a power cut
+		}
+		j.size = int64(total+1) * EntrySize
 		key, expires, ok := parseEntry(entry)
 		switch {
-		case !ok && [EntrySize]byte(entry) == [EntrySize]byte{}:
-			// After a power cut, some file systems leave zeros in place of the unsynced entries of AcceptWithoutSync.
+		case !ok && isTorn(entry, total*EntrySize):
 		case !ok:
 			// The event of a damaged entry is unknown, so all events from before this run must be rejected.
 			// See StartTime.
@@ -85,6 +90,18 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 		}
 	}
 }
+
+// sectorSize is the smallest unit that a disk writes as a whole.
+const sectorSize = 512
+
+// isTorn reports whether an entry lies in two sectors, of which only one was written before a power cut. Such an entry
+// was not synced, so its query has not run, and the event log restores its event.
+func isTorn(entry []byte, offset int) bool {
+	cut := sectorSize - offset%sectorSize
+	return cut < len(entry) && (isZero(entry[:cut]) || isZero(entry[cut:]))
+}
+
+func isZero(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 
 // reserveMemory makes room for the entries of a file. Growing the map would take longer than reading the file twice.
 func (j *Journal) reserveMemory(in *bufio.Reader, now time.Time) {
@@ -151,7 +168,8 @@ func (j *Journal) rewriteLocked() error {
 	if j.file != nil {
 		j.file.Close() // the new file has all live entries
 	}
-	j.file, j.size = next, int64(len(content))
+	j.file, j.size, j.allocatedSize = next, int64(len(content)), 0
+	j.restoreReserveLocked()
 	if err != nil {
 		j.compactAt = 0
 		return err
@@ -182,7 +200,8 @@ func (j *Journal) reopenJournal() bool {
 		file.Close()
 		return false
 	}
-	j.file, j.size = file, info.Size()/EntrySize*EntrySize
+	j.file, j.allocatedSize = file, info.Size()
+	j.restoreReserveLocked()
 	j.compactAt = j.size + minCompactSize
 	return true
 }
@@ -190,19 +209,24 @@ func (j *Journal) reopenJournal() bool {
 // appendLocked writes content after the last complete entry. After an error it removes the content, so that a
 // client can fire a refused event again, even after a crash.
 func (j *Journal) appendLocked(content []byte, sync func(*os.File) error) error {
+	j.restoreReserveLocked()
 	_, err := j.file.WriteAt(content, j.size)
 	if err == nil {
 		err = sync(j.file)
 	}
 	if err != nil {
-		if j.file.Truncate(j.size) != nil {
-			_, _ = j.file.WriteAt(make([]byte, len(content)), j.size) // loadEntries skips zeros
+		if !disk.Erase(j.file, j.size, len(content)) {
+			j.allocatedSize = 0
 		}
-		_ = j.file.Sync() // if this fails too, a power cut may restore the refused entry
 		return err
 	}
 	j.size += int64(len(content))
 	return nil
+}
+
+// restoreReserveLocked writes zeros after the last entry. If the disk is full, the file continues with the remainder.
+func (j *Journal) restoreReserveLocked() {
+	j.allocatedSize, _ = disk.Reserve(j.file, j.allocatedSize, j.size, reserveSize)
 }
 
 // ownerKey returns the key of the entry that identifies the journal's cluster.

@@ -14,19 +14,20 @@ import (
 // The connection times out after enrollTimeout. The caller closes the connection.
 type EnrollHandler func(conn *tls.Conn) error
 
-// enrollTimeout limits an enrollment after the TLS handshake. It allows two round trips and a few disk
-// writes. During that time the connection keeps its slot for unauthenticated peers.
-const enrollTimeout = 10 * time.Second
+// enrollTimeout limits an enrollment after its preamble. It equals the default timeout of the command. During that time
+// the connection keeps its slot for unauthenticated peers.
+const enrollTimeout = 30 * time.Second
 
 // serveEnrollee runs a TLS handshake without a client certificate, and then calls serve.
 func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	raw.MarkHello()
-	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, enrollTimeout)
 	defer cancel()
 	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Keys.Certificate)))
 	t.panics.Record(err)
 	if err == nil {
-		err = conn.SetDeadline(time.Now().Add(enrollTimeout))
+		deadline, _ := ctx.Deadline()
+		err = conn.SetDeadline(deadline)
 	}
 	if err == nil {
 		err = serve(conn)

@@ -86,7 +86,7 @@ func TestSilentEnrolleeIsCutOff(t *testing.T) {
 		raw.Close()
 		silent := dialFrom(t, c, "198.51.100.66", b)
 		silent.Write(make([]byte, wire.PreambleSize))
-		if got := readUntilClosed(silent); got.duration != handshakeTimeout || len(got.bytes) > 0 {
+		if got := readUntilClosed(silent); got.duration != enrollTimeout || len(got.bytes) > 0 {
 			t.Errorf("before the handshake: got %x after %v", got.bytes, got.duration)
 		}
 		silent.Close()

@@ -8,13 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // DefaultTimeout is how long commands wait for the agent.
-const DefaultTimeout = 10 * time.Second
+const DefaultTimeout = client.DefaultTimeout
 
 // Env holds the standard streams, the global flags and the state that all commands share. Package main and the flags
 // set the exported fields before a command runs. Only `agent` then replaces Stderr, with its log. A command that needs
@@ -32,13 +33,13 @@ type Env struct {
 	// AfterStep stops an emergency between two steps. Only tests set it.
 	AfterStep trustlist.Observer
 
-	homeDir     string        // --home
-	RPCAddr     string        // --rpc-addr
-	JSON        bool          // --json
-	Timeout     time.Duration // --timeout, or its default
-	DialTimeout time.Duration // an explicit --timeout, or zero
-	SerfFlags   []string      // agent flags that only Serf has
+	homeDir   string        // --home
+	RPCAddr   string        // --rpc-addr
+	JSON      bool          // --json
+	Timeout   time.Duration // --timeout, or its default
+	SerfFlags []string      // agent flags that only Serf has
 
+	hasTimeout   bool            // the user has passed --timeout
 	isForCluster bool            // the command may use any agent of the client; see isClusterCommand
 	neededGrants []rpcauth.Grant // see listNeededGrants
 
@@ -55,9 +56,15 @@ type Env struct {
 func (e *Env) PrepareFor(cmd *cobra.Command, args []string) {
 	e.isForCluster = isClusterCommand(cmd)
 	e.neededGrants = listNeededGrants(cmd, args)
-	if cmd.Flags().Changed("timeout") {
-		e.DialTimeout, _ = time.ParseDuration(cmd.Flag("timeout").Value.String()) // the flag is valid
+	e.hasTimeout = cmd.Flags().Changed("timeout")
+}
+
+// ShortTimeout returns the time limit for a peer that is probably off. That is the user's --timeout, or else limit.
+func (e *Env) ShortTimeout(limit time.Duration) time.Duration {
+	if e.hasTimeout {
+		return e.Timeout
 	}
+	return min(e.Timeout, limit)
 }
 
 // CopyWithAddr returns a copy of e for another --rpc-addr. The copy has its own record of changes, warnings and

@@ -29,7 +29,7 @@ func ReadAll[T any](s *Session, stream Receiver[T], err error, take func(T) erro
 // agent has stopped.
 func (s *Session) ExplainStreamEnd(err error) error {
 	if errors.Is(err, io.EOF) {
-		return s.stoppedError()
+		return s.unfinishedError(errStopped, "exited")
 	}
 	return s.ExplainCallError(err)
 }
