@@ -3,14 +3,16 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
-	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/internal/test/browser"
 )
 
@@ -43,25 +45,44 @@ func cmdShows(ts *testscript.TestScript, args []string) {
 	ts.Check(b.Err())
 }
 
-// cmdAgrees compares the page of an event with the output of `event --wait=done --json`. Both must list the same hosts
-// with the same words. The page may show success only if each host has succeeded or has no handler.
+// cmdAgrees compares a view with the JSON output of the command that has the same source. That command is
+// `handlers outcome ID` for changes/ID, and `handlers runs NAME` for jobs/NAME.
 func cmdAgrees(ts *testscript.TestScript, args []string) {
-	usage(ts, len(args) == 2, "agrees NAME FILE")
+	usage(ts, len(args) == 3, "agrees NAME VIEW FILE")
 	var printed struct {
-		EventID string `json:"event_id"`
-		Hosts   []struct{ Node, State string }
+		Hosts   []struct{ Node, Verdict string }
+		Missing []string
+		Runs    []cluster.JobRun
 	}
-	ts.Check(json.Unmarshal([]byte(ts.ReadFile(args[1])), &printed))
-	cmdBrowse(ts, []string{args[0], "changes/" + printed.EventID})
-	hasSuccess, hasOther := false, false
+	ts.Check(json.Unmarshal([]byte(ts.ReadFile(args[2])), &printed))
+	var rows []string
+	cells := `[...row.querySelectorAll('th, .badge')].map(cell => cell.textContent)`
+	selector := ".hosts tbody tr"
+	if strings.HasPrefix(args[1], "jobs/") {
+		selector, printed.Missing = ".job-runs tbody tr", nil
+		cells = `[new Date(row.querySelector('time').dateTime).getTime(), row.querySelector('td:last-child a').hash
+			.slice(10, 42), ...[...row.querySelectorAll('td:not(:last-child, :has(.state)), .state > *')]
+			.map(cell => cell.textContent)]`
+	}
 	for _, h := range printed.Hosts {
-		row := regexp.QuoteMeta(h.Node + " " + strings.ToUpper(h.State[:1]) + h.State[1:])
-		cmdShows(ts, []string{".hosts tbody :is(th, .badge)", `(^| )` + row + `( |$)`})
-		hasSuccess = hasSuccess || h.State == "done"
-		hasOther = hasOther || (h.State != "done" && h.State != "no handler")
+		rows = append(rows, h.Node+" "+h.Verdict)
 	}
+	for _, node := range printed.Missing {
+		rows = append(rows, node+" no answer")
+	}
+	for _, run := range printed.Runs {
+		undone := map[bool]string{true: "undone"}[run.IsUndone]
+		row := fmt.Sprintln(run.Time.UnixMilli(), run.ID, run.Node, run.Job, run.Client, cmp.Or(run.Argument, "–"),
+			run.Result, run.Reason, undone, cmp.Or(run.DurationText(), "–"))
+		rows = append(rows, strings.ToLower(strings.Join(strings.Fields(row), " ")))
+	}
+	if len(rows) == 0 {
+		ts.Fatalf("%s has no rows", args[2])
+	}
+	slices.Sort(rows)
+	cmdBrowse(ts, []string{args[0], args[1] + "?runs=1000"})
 	b := stateOf(ts).browser
-	b.Await(fmt.Sprint("document.querySelectorAll('.hosts tbody tr').length === ", len(printed.Hosts)))
-	b.Await(fmt.Sprint("Boolean(document.querySelector('.heading .good')) === ", hasSuccess && !hasOther))
+	b.Await(fmt.Sprintf(`[...document.querySelectorAll(%q)].map(row => %s.join(' ').toLowerCase()).sort().join() === %q`,
+		selector, cells, strings.Join(rows, ",")))
 	ts.Check(b.Err())
 }

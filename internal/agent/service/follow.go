@@ -32,7 +32,6 @@ func (s *service) FollowEvent(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(s.Context, cancel)()
-	begin := time.Now()
 	var unsent error
 	missing, err := s.Node.Follow(ctx, req.GetEvent(), principal.Key, func(targets []string) {
 		unsent = stream.Send(&secgossipv1.FollowEventResponse{Targets: targets})
@@ -47,12 +46,6 @@ func (s *service) FollowEvent(
 	}
 	if err != nil {
 		return s.toRPCError(err)
-	}
-	// A wait that the client has canceled proves nothing about the targets.
-	if len(missing) > 0 && !errors.Is(ctx.Err(), context.Canceled) {
-		if event, err := s.Verifier.VerifyEvent(req.GetEvent(), begin); err == nil {
-			s.Streams.recordMissingReceipts(time.Now(), event.IDText(), missing)
-		}
 	}
 	return stream.Send(&secgossipv1.FollowEventResponse{Summary: &secgossipv1.FollowSummary{Missing: missing}})
 }

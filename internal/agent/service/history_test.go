@@ -15,6 +15,7 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	now, h := time.Now(), NewHub()
 	both := []secgossip.Member{{Name: "web-1"}, {Name: "web-2"}}
 	h.PublishUserEvent(now.Add(-25*time.Hour), secgossip.Event{Name: "too-old"})
+	h.RecordStart(now.Add(-4*time.Hour), "web-1")
 	h.PublishMemberEvent(now.Add(-4*time.Hour), "member-join", both)
 	h.PublishMemberEvent(now.Add(-3*time.Hour), "member-failed", both[1:])
 	h.PublishUserEvent(now.Add(-2*time.Hour), secgossip.Event{Name: "deploy", Payload: []byte("v1")})
@@ -27,7 +28,12 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restarted.PublishMemberEvent(now, "member-join", both)
+	restarted.RecordStart(now.Add(-meetingTime), "web-1")
+	restarted.PublishMemberEvent(now.Add(-time.Second), "member-join", both)
+	evicted := []secgossip.Member{{Name: "web-3", Status: secgossip.StatusEvicted}}
+	restarted.PublishMemberEvent(now, "member-join", []secgossip.Member{{Name: "web-3"}})
+	restarted.PublishMemberEvent(now, "member-evict", evicted)
+	restarted.PublishMemberEvent(now, "member-failed", evicted)
 	expect := func(filters []handler.Filter, want ...string) {
 		t.Helper()
 		s, _ := restarted.Subscribe(filters, true)
@@ -43,7 +49,8 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 			t.Errorf("filters %v: got %q, want %q", filters, got, want)
 		}
 	}
-	expect(nil, "member-failed web-2", "deployv1", "large", "member-join web-2")
+	expect(nil, "agent-start web-1", "member-failed web-2", "deployv1", "large", "agent-start web-1",
+		"member-join web-2", "member-join web-3", "member-evict web-3")
 	expect([]handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, "deployv1")
 
 	var burst []string
@@ -66,21 +73,14 @@ func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
 	}
 }
 
-func TestHistoryKeepsKeysTargetsAndReceiptsAcrossARestart(t *testing.T) {
+func TestHistoryKeepsKeysAndTargetsAcrossARestart(t *testing.T) {
 	now, h := time.Now(), NewHub()
-	plain, _ := h.Subscribe(nil, false)
 	many := slices.Repeat([]string{"a-long-name"}, 1000)
 	h.PublishEpochEvent(now, secgossip.EpochEvent{Number: 2, Action: secgossip.EpochInstall})
 	h.PublishEpochEvent(now, secgossip.EpochEvent{Number: 2, Action: secgossip.EpochUse})
-	h.PublishMemberEvent(now, "member-join", []secgossip.Member{{Name: "web-1"}})
 	h.PublishUserEvent(now, secgossip.Event{Name: "all"})
 	h.PublishUserEvent(now, secgossip.Event{Name: "one", Nodes: many[:1]})
 	h.PublishUserEvent(now, secgossip.Event{Name: "many", Nodes: many})
-	published := len(plain.pendingRecords)
-	h.recordMissingReceipts(now, "id", many)
-	if got := len(plain.pendingRecords); got != published {
-		t.Errorf("a plain stream has %d records after the receipts, want %d", got, published)
-	}
 	encoded, err := h.EncodeHistory(now)
 	if err != nil {
 		t.Fatal(err)
@@ -94,9 +94,9 @@ func TestHistoryKeepsKeysTargetsAndReceiptsAcrossARestart(t *testing.T) {
 	for _, r := range s.history {
 		targets := r.GetUser().GetTargets()
 		got = append(got, fmt.Sprint(r.GetEpoch().GetAction(), r.GetUser().GetName(), " ", targets != nil, " ",
-			len(targets.GetNodes()), len(r.GetMissingReceipts().GetNodes())))
+			len(targets.GetNodes())))
 	}
-	want := []string{"use false 0 0", "all true 0 0", "one true 1 0", "many false 0 0", " false 0 46"}
+	want := []string{"use false 0", "all true 0", "one true 1", "many false 0"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

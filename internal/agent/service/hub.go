@@ -84,10 +84,16 @@ func (h *Hub) unsubscribe(s *Subscriber) {
 func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.history.addRecord(record)
+	changes := h.history.addRecord(record)
 	sized := sizedRecord{EventRecord: record}
 	for s := range h.subscribers {
 		if !matchesFilters(s.filters, e) {
+			continue
+		}
+		if s.hasHistory && (len(changes) > 0 || e.Kind == handler.KindMemberJoin || e.Kind == handler.KindMemberFailed) {
+			for _, change := range changes { // the stream continues the history
+				s.enqueueRecord(sizedRecord{change, proto.Size(change)})
+			}
 			continue
 		}
 		if sized.size == 0 {

@@ -127,7 +127,7 @@ func takeScreenshot(ctx context.Context, l *lab.Lab, at *lab.Node) ([]byte, erro
 	b.Resize(width, width, scale)
 	b.SetColorScheme("light")
 	b.Visit(page.URL)
-	b.Await("document.querySelectorAll('.recent .icon.good').length === 4")
+	b.Await("document.querySelectorAll('.recent .icon.good').length === 3")
 	b.Await("document.querySelector('.members').innerText.match(/ ms/g).length === 2")
 	b.Await("!document.body.innerText.includes('just now')")
 	b.Await(fmt.Sprintf("!document.body.innerText.includes(%q)", l.Path))

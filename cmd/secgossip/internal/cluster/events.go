@@ -22,8 +22,7 @@ type Event struct {
 	Reason    string    `json:"reason,omitempty"`
 	Keeper    string    `json:"keeper,omitempty"`
 
-	targets *eventTargets   // only in a Snapshot; nil if the agent has not recorded them
-	isKnown map[string]bool // only in a Snapshot; the Members that the watcher had listed before this event
+	targets *eventTargets // only in a Snapshot; nil if the agent has not recorded them
 }
 
 // EventOf converts an event record of the API.

@@ -39,7 +39,7 @@ func (w *Watcher) addBatch(batch *secgossipv1.StreamEventsResponse, isHistory bo
 	view := w.Snapshot() // compiling the filters may take long, so the view stays unlocked
 	view.addRecords(batch.GetRecords(), isHistory)
 	w.updateView(func(current *Snapshot) {
-		current.Events, current.missingReceipts, current.HasEvents = view.Events, view.missingReceipts, true
+		current.Events, current.HasEvents = view.Events, true
 		if batch.GetDropped() > 0 {
 			current.MissingEventsReason = "too many events: some are not shown"
 		} else if isHistory {
@@ -51,17 +51,9 @@ func (w *Watcher) addBatch(batch *secgossipv1.StreamEventsResponse, isHistory bo
 // addRecords adds records, which are oldest first. It changes no slice of an earlier view.
 func (s *Snapshot) addRecords(records []*secgossipv1.EventRecord, isHistory bool) {
 	events := []Event{}
-	var receipts []*secgossipv1.MissingReceipts
 	for _, record := range slices.Backward(records) {
-		if missing := record.GetMissingReceipts(); missing != nil {
-			receipts = append(receipts, missing)
-			continue
-		}
 		event := EventOf(record)
 		event.targets = compileTargets(record.GetUser().GetTargets())
-		if event.Type == "member-join" {
-			event.isKnown = s.findKnownMembers(event.Members)
-		}
 		events = append(events, event)
 	}
 	if isHistory {
@@ -69,24 +61,12 @@ func (s *Snapshot) addRecords(records []*secgossipv1.EventRecord, isHistory bool
 	} else {
 		events = append(events, s.Events...)
 	}
-	receipts = append(receipts, s.missingReceipts...)
 	s.Events = events[:min(len(events), maxWatchedEvents)]
-	s.missingReceipts = receipts[:min(len(receipts), maxWatchedEvents)]
-}
-
-// findKnownMembers returns the set of the joined members that are already in the view. An agent that has restarted
-// reports a join for each member.
-func (s Snapshot) findKnownMembers(joined []Member) map[string]bool {
-	isKnown := make(map[string]bool)
-	for _, m := range joined {
-		isKnown[m.Name] = slices.ContainsFunc(s.Members, func(old WatchedMember) bool { return old.Name == m.Name })
-	}
-	return isKnown
 }
 
 // mergeHistory returns the events of an agent's history, with the earlier events that it lacks, newest first. The
-// history has no queries, and loses its last minute in a crash. Only the history counts for the absences of members,
-// because another agent records the same absence with another time.
+// history has no queries, and loses its last minute in a crash. Only the history counts for the changes of members,
+// because another agent records the same change with another time.
 func mergeHistory(history, earlier []Event) []Event {
 	identify := func(e Event) string { return fmt.Sprint(e.Type, e.EventID, e.Action, e.Epoch) }
 	isInHistory := make(map[string]bool)
@@ -94,7 +74,7 @@ func mergeHistory(history, earlier []Event) []Event {
 		isInHistory[identify(e)] = true
 	}
 	for _, e := range earlier {
-		if _, isPresence := presenceAfter[e.Type]; !isPresence && !isInHistory[identify(e)] {
+		if len(e.Members) == 0 && !isInHistory[identify(e)] {
 			history = append(history, e)
 		}
 	}

@@ -17,9 +17,6 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 	membersNote := findMissingGrant(w.session, rpcauth.MembersRead)
 	keysNote := findMissingGrant(w.session, rpcauth.KeysRead, rpcauth.KeysRotate)
 	health, members, err := readGrantedHealth(ctx, w.session, membersNote == "", keysNote == "")
-	if members != nil {
-		w.askRevocations(ctx, health)
-	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -37,8 +34,8 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		view.SeenAt, view.Health, view.Members = time.Now(), health,
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
-		if w.session.IsGranted(rpcauth.Monitor) && !canAskOutcomes(w.session) {
-			view.ResultsNote = "to see the results of events, use a client with an event:NAME grant"
+		if w.session.IsGranted(rpcauth.Monitor) && !CanAskOutcomes(w.session) {
+			view.ResultsNote = ResultsGrantNote
 		}
 	})
 	return err
@@ -60,8 +57,11 @@ func readGrantedHealth(
 	return readHealth(ctx, s, canReadKeys)
 }
 
-// canAskOutcomes reports whether the client may ask the hosts for the results of events.
-func canAskOutcomes(s *session.Session) bool {
+// ResultsGrantNote is the note for a client that may not ask for the results of events.
+const ResultsGrantNote = "to see the results of events, use a client with an event:NAME grant"
+
+// CanAskOutcomes reports whether the client may ask the hosts for the results of events.
+func CanAskOutcomes(s *session.Session) bool {
 	return s.IsGranted(rpcauth.FireEvent) || s.IsAllowed(rpcauth.QueryGrant(rpcauth.OutcomeQuery))
 }
 

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 )
 
@@ -57,18 +56,16 @@ func TestWatcherReopensAStalledStream(t *testing.T) {
 	})
 }
 
-func TestRestartOfTheAgentKeepsEventsAndAddsNoJoins(t *testing.T) {
+func TestRestartOfTheAgentKeepsEvents(t *testing.T) {
 	user := func(id string) *secgossipv1.EventRecord {
 		event := &secgossipv1.UserEvent{EventId: id, Name: id}
 		return &secgossipv1.EventRecord{Seen: timestamppb.Now(), Kind: &secgossipv1.EventRecord_User{User: event}}
 	}
-	join := &secgossipv1.MemberEvent{Type: "member-join", Members: []*secgossipv1.Member{{Name: "old"}, {Name: "new"}}}
-	s := Snapshot{Members: buildWatchedMembers([]*secgossipv1.Member{{Name: "old", Status: "alive"}}, "")}
+	var s Snapshot
 	s.addRecords([]*secgossipv1.EventRecord{user("stored"), user("lost")}, false)
 	s.addRecords([]*secgossipv1.EventRecord{user("stored")}, true)
-	s.addRecords([]*secgossipv1.EventRecord{{Kind: &secgossipv1.EventRecord_Member{Member: join}}}, false)
-	got := slices.Sorted(slices.Values(lists.Convert(s.ListChanges(), activity.Change.Title)))
-	if want := []string{"lost", "new joined", "stored"}; !slices.Equal(got, want) || len(s.Events) != 3 {
-		t.Errorf("got %q from %d events, want %q from 3", got, len(s.Events), want)
+	got := lists.Convert(s.ListChanges(time.Now()), func(c Change) string { return c.Name })
+	if expected := []string{"lost", "stored"}; !slices.Equal(slices.Sorted(slices.Values(got)), expected) {
+		t.Errorf("got %q, expected %q", got, expected)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
@@ -155,11 +154,10 @@ func (p TopPage) memberLines(height int) []string {
 	}
 	// The least important columns come last, because a narrow terminal cuts them off.
 	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "KEY", "PATH"}}
-	values := slices.DeleteFunc(p.View.ListReleases(), func(v activity.Value) bool { return len(v.Hosts) == 0 })
-	values = values[:min(len(values), maxValueColumns)]
+	values := p.View.Values[:min(len(p.View.Values), maxValueColumns)]
 	const firstValueColumn = 2
-	rows[0] = slices.Insert(rows[0], firstValueColumn, lists.Convert(values, func(v activity.Value) string {
-		return strings.ToUpper(v.Name)
+	rows[0] = slices.Insert(rows[0], firstValueColumn, lists.Convert(values, func(v cluster.WatchedValue) string {
+		return strings.ToUpper(term.SafeText(v.Name))
 	})...)
 	for _, m := range shown {
 		status := m.Status
@@ -178,7 +176,7 @@ func (p TopPage) memberLines(height int) []string {
 		if m.RTT != nil {
 			rtt = fmt.Sprintf("%.1f ms", *m.RTT*1000)
 		}
-		cells := lists.Convert(values, func(v activity.Value) string { return valueCell(v, term.SafeText(m.Name)) })
+		cells := lists.Convert(values, func(v cluster.WatchedValue) string { return valueCell(v, m.Name) })
 		rows = append(rows, slices.Insert([]string{
 			term.Shorten(term.SafeText(m.Name), maxCellWidth), term.SafeText(status),
 			m.Address(), rtt, term.Shorten(term.SafeText(TagText(m.Tags)), maxCellWidth),

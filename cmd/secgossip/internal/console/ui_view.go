@@ -1,11 +1,11 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// maxPageRuns limits the successful runs of events in one view, so that the view of a large cluster stays small.
-const maxPageRuns = 10_000
+// HintFormat returns a fix as text, with the user's flags in its commands.
+type HintFormat func(problem.Fix) string
 
 // BrowserViewOf converts the state of a watcher to the data of the browser page.
 func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui.View {
@@ -24,8 +24,8 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
 		SeenAt: current.SeenAt, Failure: current.DescribeFailure(time.Now()), CanFire: canFire,
 		Hosts: lists.Convert(current.Members, pageHostOf), HostsNote: current.MembersNote,
-		Changes: current.ListChanges(), ChangesNote: current.DescribeMissingChanges(),
-		ValuesNote: current.DescribeMissingValues(), Commands: buildCommands(format),
+		Changes: current.ListChanges(time.Now()), ChangesNote: current.DescribeMissingChanges(),
+		Values: lists.Convert(current.Values, pageValueOf), ValuesNote: current.ValuesNote,
 		Key: ui.Key{
 			Epoch: h.Keys.PrimaryEpoch, CreatedAt: current.KeyCreatedAt(),
 			Keeper: term.SafeText(h.Keys.Keeper), Note: current.KeysNote,
@@ -40,13 +40,6 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 			}
 		}),
 	}
-	values := current.ListReleases()
-	for _, v := range values {
-		view.Values = append(view.Values, buildRelease(v, view.Changes, format))
-	}
-	if shortenRuns(view.Changes) && view.ChangesNote == "" {
-		view.ChangesNote = "older events list only the hosts on which they have not succeeded"
-	}
 	ui.PlaceHosts(view.Hosts)
 	for i, p := range slices.Concat(current.ListWarnings(), h.Advice) {
 		if p.IsUnanswered && len(p.Nodes) == 0 {
@@ -55,9 +48,9 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 		if len(p.Nodes) == 0 && (p.Code == problem.HandlerFailed.Code || p.Code == problem.ValueFailed.Code) {
 			p.Nodes = []string{h.Node} // the view of the host has the output
 		}
-		next, rollback := formatNextStep(p, values, format)
+		p.NextStep = format(p.Fix)
 		view.Problems = append(view.Problems, ui.Problem{
-			What: term.SafeText(p.Description), Next: next, Rollback: rollback,
+			What: term.SafeText(p.Description), Next: term.SafeLines(p.FormatStep()),
 			Nodes: lists.Convert(p.Nodes, term.SafeText),
 			Since: p.StartTime, IsAdvice: i >= len(h.Warnings),
 		})
@@ -65,24 +58,26 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 	return view
 }
 
-// shortenRuns sorts the runs of each change by urgency, and drops the successful runs of events beyond maxPageRuns. It
-// reports whether it has dropped a run.
-func shortenRuns(changes []activity.Change) (hasDropped bool) {
-	count := 0
-	for i, c := range changes {
-		slices.SortStableFunc(c.Runs, activity.CompareRuns)
-		if c.Kind != activity.KindEvent {
-			continue
-		}
-		count += len(c.Runs)
-		if count > maxPageRuns {
-			changes[i].Runs = slices.DeleteFunc(c.Runs, func(run activity.Run) bool {
-				return run.State == activity.Done || run.State == activity.NoHandler
-			})
-			hasDropped = true
-		}
+func pageValueOf(v cluster.WatchedValue) ui.Value {
+	value := ui.Value{
+		Name: term.SafeText(v.Name), Text: term.InputText([]byte(v.Value)), Client: term.SafeText(v.SetBy),
+		Time: v.SetAt, IsRevoked: v.IsRevoked,
+		Hosts: lists.Convert(v.Hosts, func(h cluster.ValueHost) ui.HostState {
+			return ui.HostState{
+				Node: term.SafeText(h.Node), State: term.SafeText(h.Verdict),
+				Detail: term.SafeText(h.Describe(v.Value)), Runs: h.RunsText(),
+			}
+		}),
 	}
-	return hasDropped
+	value.State, value.Result = v.Summarize()
+	sortHosts(value.Hosts)
+	return value
+}
+
+func sortHosts(hosts []ui.HostState) {
+	slices.SortFunc(hosts, func(a, b ui.HostState) int {
+		return cmp.Or(cluster.CompareWords(a.State, b.State), cmp.Compare(a.Node, b.Node))
+	})
 }
 
 func pageHostOf(m cluster.WatchedMember) ui.Host {
@@ -92,8 +87,9 @@ func pageHostOf(m cluster.WatchedMember) ui.Host {
 		Path: m.Path, RTT: m.RTT, Tags: make(map[string]string), Version: term.SafeText(m.Release), Epoch: m.Epoch,
 		Key: m.PrincipalKey, IsOverdue: m.IsOverdue,
 	}
-	if m.Status != string(secgossip.StatusEvicted) { // an eviction does not set the time of a member
-		host.Since = cluster.PresenceOf(m).Time
+	// Neither an eviction nor a suspicion sets the time of a member.
+	if m.Status != string(secgossip.StatusEvicted) && m.Status != string(secgossip.StatusSuspect) {
+		host.Since = m.Since
 	}
 	if m.Addr != "" {
 		host.Address = m.Address()

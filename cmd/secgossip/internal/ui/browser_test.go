@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/internal/test/browser"
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 	"github.com/secgossip/secgossip/internal/test/missing"
@@ -52,18 +52,30 @@ func openConsole(t *testing.T) *console {
 			defer c.stall.RUnlock()
 			return *c.view.Load()
 		},
-		Runs: func(_ context.Context, host, id string) ([]Run, error) {
+		Runs: func(_ context.Context, host, id, _ string) ([]Run, error) {
 			output := []Output{{Source: "stderr", Text: "written on " + host}}
 			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
 		},
-		PastRuns: func(context.Context, string) Table { return Table{Title: "Past runs of jobs"} },
-		Security: func(context.Context) []Table {
+		Jobs: func(context.Context) (JobList, error) {
+			runs := c.listRuns().Runs
+			return JobList{Jobs: []Job{{Name: runs[0].Job, State: "failed", Result: "failed", Runs: runs}}}, nil
+		},
+		JobRuns: func(context.Context, string, string) (RunList, error) { return c.listRuns(), nil },
+		Event: func(_ context.Context, id, name string) (Event, error) {
+			view := c.view.Load()
+			event := Event{Name: name, State: "done", Hosts: view.Values[0].Hosts, RunList: c.listRuns()}
+			event.MayBeStep = slices.ContainsFunc(view.Changes, func(c cluster.Change) bool {
+				return c.ID == id && c.MayBeStep
+			})
+			return event, nil
+		},
+		Security: func(context.Context) ([]Table, error) {
 			name := c.view.Load().Cluster
 			return []Table{
 				{Title: "Clients", Columns: []string{"Name", "Grants"}, Rows: slices.Repeat([][]string{{name, "admin"}}, 30)},
 				{Title: "Evictions"}, {Title: "Refused calls at " + name, Note: "this needs the grant admin"},
 				{Title: fmt.Sprint("Rotated to ", c.view.Load().Key.Epoch)},
-			}
+			}, nil
 		},
 		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
 			c.fired.Store(new(action + " " + input["name"] + " " + input["payload"]))
@@ -79,6 +91,18 @@ func openConsole(t *testing.T) *console {
 	})
 	t.Cleanup(serving.Wait)
 	return c
+}
+
+// listRuns returns a run for each host of the first value.
+func (c *console) listRuns() (list RunList) {
+	value := c.view.Load().Values[0]
+	for _, h := range value.Hosts {
+		list.Runs = append(list.Runs, JobRun{
+			Time: value.Time, Node: h.Node, Job: value.Name, Event: value.Name, Client: value.Client,
+			Argument: value.Text, Result: h.State, Reason: h.Detail, ID: "first",
+		})
+	}
+	return list
 }
 
 // load opens the page for a view with a new name of the cluster.
@@ -119,8 +143,8 @@ func (c *console) openTab(title string) {
 // visitAllViews checks a JavaScript condition in each view, including those of one host, one value and one change.
 func (c *console) visitAllViews(host, value, change, condition string) {
 	for _, parts := range [][2]string{
-		{}, {"hosts"}, {"hosts", host}, {"values"}, {"values", value}, {"changes"}, {"changes", change},
-		{"cluster"}, {"security"}, {"log"},
+		{}, {"hosts"}, {"hosts", host}, {"jobs"}, {"jobs", value}, {"values"}, {"values", value},
+		{"changes"}, {"changes", change}, {"cluster"}, {"security"}, {"log"},
 	} {
 		c.Evaluate(fmt.Sprintf("location.hash = '#/' + %q + '/' + encodeURIComponent(%q)", parts[0], parts[1]))
 		c.Await(fmt.Sprintf("document.querySelector('.view').rowKey === %q", parts[0]+","+parts[1]))
@@ -130,44 +154,34 @@ func (c *console) visitAllViews(host, value, change, condition string) {
 }
 
 // rolloutView returns a cluster in which deploy v2 has failed on web-2, nine hours ago.
-func rolloutView(cluster string, hosts int, isRolledBack bool) View {
-	view := View{Cluster: cluster, Node: "web-1", SeenAt: time.Now(), Log: []string{"level=WARN raw"}}
+func rolloutView(clusterName string, hosts int, isRolledBack bool) View {
+	view := View{Cluster: clusterName, Node: "web-1", SeenAt: time.Now(), Log: []string{"level=WARN raw"}}
 	night := time.Now().Add(-9 * time.Hour)
-	var reports []activity.Change
-	var states []activity.HostValue
-	run := func(id, node, text string, minute time.Duration, state activity.State) activity.HostValue {
-		begin := night.Add(minute * time.Minute)
-		reports = append(reports, activity.Change{
-			ID: id, Kind: activity.KindValue, Name: "deploy", Text: text, Client: "ci", Time: begin,
-			Runs: []activity.Run{{Node: node, ID: id, State: state, Begin: begin, End: begin}},
-		})
-		return activity.HostValue{Node: node, State: state, Text: text, Since: begin}
-	}
+	value := Value{Name: "deploy", Text: "v1", Client: "ci", Time: night, State: "done", Result: "done on all"}
 	for i := range hosts {
 		name := fmt.Sprint("web-", i+1)
 		view.Hosts = append(view.Hosts, Host{
 			Name: name, Status: "alive", Detail: "alive", IsExpected: true, Address: "192.0.2.1:7946",
 			Place: &Place{Vector: []float64{float64(i%2) / 20, 0}},
+			Tags:  map[string]string{"role": []string{"web", "webcache"}[i%2]},
 		})
-		latest := run("first", name, "v1", -60, activity.Done)
-		if name == "web-2" {
-			latest = run("broken", name, "v2", 0, activity.Failed)
-		}
-		if isRolledBack {
-			latest = run("back", name, "v1", 4, activity.Done)
-		}
-		states = append(states, latest)
+		value.Hosts = append(value.Hosts, HostState{Node: name, State: "done", Detail: "done", Runs: "v1"})
 	}
 	if !isRolledBack {
-		view.Problems = []Problem{{What: "web-2: handler 0 failed", Nodes: []string{"web-2"}}}
+		value.Hosts[0], value.Hosts[1] = HostState{Node: "web-2", State: "failed", Runs: "unknown"}, value.Hosts[0]
+		value.State, value.Result = "failed", "failed on web-2"
+		view.Problems = []Problem{{What: "web-2: handler 0 failed", Next: "run `get`", Nodes: []string{"web-2"}}}
 	}
 	PlaceHosts(view.Hosts)
-	view.Values = []Release{{Value: activity.Value{Name: "deploy", Text: "v1", Client: "ci", Time: night}}}
-	view.Values[0].SetHosts(states)
-	if !isRolledBack {
-		view.Values[0].FailedChange, view.Values[0].Advice = "broken", "to roll back, run `secgossip set --wait deploy v1`"
+	view.Values = []Value{value}
+	view.Changes = []cluster.Change{
+		{ID: "broken", Text: "v2", State: "failed", Result: "failed on web-2", MayBeStep: true},
+		{ID: "step", Text: "v2", State: "done", Result: "done on web-1", MayBeStep: true},
+		{ID: "first", Text: "https://example.com/" + strings.Repeat("long/", 90) + "page-17", State: "done"},
 	}
-	view.Changes = activity.Merge(reports, func(string) bool { return true })
+	for i := range view.Changes {
+		view.Changes[i].Kind, view.Changes[i].Name, view.Changes[i].Time = cluster.KindEvent, "deploy", night
+	}
 	return view
 }
 
@@ -178,8 +192,7 @@ func TestPageWorksInABrowser(t *testing.T) {
 	followFailureAndRollback(c)
 	showRotationWithItsKey(c)
 	reportStalledConnection(c)
-	formatOnlyOwnCommands(c)
-	showRefusedVersion(c)
+	showNoStepInGreen(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
 	if fired := c.fired.Load(); fired == nil || *fired != "event x y" {
@@ -203,7 +216,7 @@ func reportStalledConnection(c *console) {
 	c.awaitText("h1", "All is well")
 }
 
-// showRotationWithItsKey checks that no table of the page Security is older than the key above it.
+// showRotationWithItsKey checks that the tables of the page Security follow the key, and survive a lost agent.
 func showRotationWithItsKey(c *console) {
 	view := rolloutView("rotation", 3, true)
 	view.Key = Key{Epoch: 1, CreatedAt: time.Now()}
@@ -213,21 +226,22 @@ func showRotationWithItsKey(c *console) {
 	view.Key.Epoch = 2
 	c.view.Store(&view)
 	c.awaitText(".key", "Key 2")
-	c.Evaluate("window.withNewKey = document.body.textContent")
-	c.Await("!withNewKey.includes('Rotated to 1')")
 	c.awaitText("main", "Rotated to 2")
+	lost := view
+	lost.Failure = "no answer"
+	c.view.Store(&lost)
+	c.awaitText(".stale", "Rotated to 2")
 }
 
-func formatOnlyOwnCommands(c *console) {
-	const command, foreign = "secgossip --home h set --wait deploy 'a  b'", "`touch  mark`"
-	view, rollback := rolloutView("commands", 3, false), "`"+command+"`"
-	view.Values[0].Advice, view.ChangesNote = rollback, "see "+foreign
-	view.Problems = []Problem{{What: foreign, Next: "run " + foreign + " or " + rollback, Rollback: rollback}}
-	c.load(view, 1280)
-	c.awaitCount("code", 2) // in the warning, and below the value
-	// Like the clipboard, innerText has the spaces that the page shows.
-	c.Await(fmt.Sprintf("[...document.querySelectorAll('code')].every(code => code.innerText === %q)", command))
-	c.Await(fmt.Sprintf("document.querySelector('.problems .soft').innerText.includes(%q)", foreign))
+func showNoStepInGreen(c *console) {
+	c.load(rolloutView("steps", 3, true), 390)
+	c.awaitCount(".recent .good", 1)
+	c.Await(`(end => end.textContent.endsWith('page-17') && end.getBoundingClientRect().right <= innerWidth)(
+		document.querySelector('.recent li:has(.good) .release > :last-child'))`)
+	c.Evaluate("location.hash = '#/changes/step'")
+	c.awaitText(".heading .badge.soft", "Done")
+	c.Evaluate("location.hash = '#/changes/first'")
+	c.awaitText(".heading .badge.good", "Done")
 }
 
 func followFailureAndRollback(c *console) {
@@ -235,19 +249,22 @@ func followFailureAndRollback(c *console) {
 	c.Await("!location.href.includes('key')")
 	c.awaitText(".health", "web-2: handler 0 failed")
 	c.Await("document.querySelector('h3 a').offsetHeight < 32") // the name has one line
-	c.awaitText(".releases code", "secgossip set --wait deploy v1")
-	c.awaitText(".groups", "v2Failedweb-2v1In syncweb-1web-3")
+	c.awaitText(".releases", "Failed on web-2.")
 	c.Await("!document.body.textContent.includes('level=WARN')")
+	c.followLink("h3 a", "deploy")
+	c.awaitText(".problems", "run `get`")
+	c.awaitCount("code", 0)
 
-	c.followLink("a", "Show output")
+	c.openTab("Jobs")
+	c.awaitText(".jobs .hosts", "web-2web-1web-3")
+	c.followLink(".jobs .hosts a", "web-2")
 	c.awaitText("pre", "written on web-2")
-	c.awaitText(".rollback code", "secgossip set --wait deploy v1")
 	c.followLink("main a", "web-2")
 	c.awaitText("h1", "web-2")
 	c.Evaluate("(window.isOld = true, location.reload())")
 	c.Await("!window.isOld && document.title === '(1) web-2 · shop'")
 	c.Evaluate("history.back()")
-	c.awaitText("h1", "deploy v2")
+	c.awaitText("h1", "deploy https")
 
 	// An update keeps the focus.
 	c.openTab("Overview")
@@ -255,9 +272,7 @@ func followFailureAndRollback(c *console) {
 	c.TabTo(".recent li a", "deploy v2")
 	c.view.Store(new(rolloutView("shop", 3, true)))
 	c.awaitText("h1", "All is well")
-	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2. Repaired after 4 min')")
-	c.awaitText(".repairs", "deploy v2, 9 h ago. Failed on web-2.")
-	c.Await("document.querySelector('.band.bad').offsetWidth > 5")
+	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2.')")
 
 	c.openTab("Security")
 	c.awaitText("tbody tr", "shopadmin")
@@ -273,41 +288,24 @@ func followFailureAndRollback(c *console) {
 	c.Await(difference + " < -500")
 }
 
-func showRefusedVersion(c *console) {
-	for _, width := range []int{1280, 390} {
-		view := rolloutView(fmt.Sprint("refusing-", width), 3, false)
-		view.Values[0].SetHosts(nil) // no job has a set: filter
-		view.Changes = slices.Insert(view.Changes, 0, activity.Change{
-			ID: "typo", Kind: activity.KindValue, Name: "deploy", Text: "v/3", Time: time.Now(), State: activity.NotRun,
-			Runs: []activity.Run{{Node: "web-2", State: activity.NotRun, Reason: "refused", Begin: time.Now(), HasNoJob: true}},
-		})
-		view.Changes[0].Summarize()
-		c.load(view, width)
-		c.awaitText(".recent", "Not run on web-2 (refused).")
-		c.awaitText(".releases", "Show output")
-		c.awaitCount(".band", 4)
-		c.Await(`[...document.querySelectorAll('.band')].map(band => band.getBoundingClientRect()).every(band => {
-			const mark = document.querySelector('.mark svg').getBoundingClientRect();
-			return mark.bottom <= band.top || mark.top >= band.bottom;
-		})`)
-	}
-}
-
 func searchManyHostsOnAPhone(c *console) {
 	c.load(rolloutView("fleet", 500, false), 390)
-	c.awaitText(".groups", "491 more hosts")
 	c.awaitText(".members .more", "492 left")
 	c.Await("document.querySelector('.key').getBoundingClientRect().bottom < innerHeight")
 	c.visitAllViews("web-2", "deploy", "first", "document.documentElement.scrollWidth <= innerWidth")
 
 	c.openTab("Cluster")
 	c.awaitText("h1", "Cluster")
-	c.activate("g", "web-1 and 249 more")
-	c.awaitText(".map .note", "web-2 and 249 more 50.0 ms")
+	c.awaitCount(".dot", 500)
+	c.Type("/web-49")
+	c.awaitCount(".map button", 11)
+	c.activate(".map button", "web-498")
+	c.awaitText(".map", "from web-498:web-49 50.0 msweb-490web-491 50.0 ms")
+	c.Await("document.querySelector('.dot.selected').getBoundingClientRect().right < innerWidth")
 
 	c.openTab("Hosts")
 	c.awaitCount("tbody tr", 50)
-	c.awaitText("tbody tr", "web-2alivev2Failed")
+	c.awaitText("tbody tr", "web-2aliveunknownFailed")
 	c.Type("/WEB-40 v1")
 	c.awaitText("[role=status]", "11 of 500 hosts")
 	c.activate("th button", "Host")
@@ -318,6 +316,8 @@ func searchManyHostsOnAPhone(c *console) {
 	c.Evaluate("history.back()")
 	c.awaitText("tbody tr", "web-409")
 	c.Await("document.querySelector('.search').value === 'WEB-40 v1'")
+	c.Evaluate("location.hash = '#/hosts?q=role%3Dweb'")
+	c.awaitText("[role=status]", "250 of 500 hosts")
 }
 
 func showHostileTexts(c *console) {
@@ -330,15 +330,12 @@ func showHostileTexts(c *console) {
 		Hosts: []Host{{
 			Name: attack, Status: "alive", Detail: attack, IsExpected: true, Tags: map[string]string{attack: long},
 		}},
-		Values:      []Release{{Value: activity.Value{Name: attack, Text: long, Client: attack, Time: now}}},
+		Values:      []Value{{Name: attack, Text: long, Client: attack, Time: now, Result: attack}},
 		Key:         Key{Epoch: 1, CreatedAt: now, Keeper: attack, HostCount: 1, UnconfirmedNodes: []string{attack}},
 		Authorities: []Authority{{Name: attack, ExpiresAt: now}},
-		Changes: activity.Merge([]activity.Change{{
-			ID: attack, Kind: activity.KindValue, Name: attack, Text: long, Client: attack, Time: now,
-			Runs: []activity.Run{{Node: attack, ID: attack, State: activity.Failed, Reason: attack, Begin: now}},
-		}}, func(string) bool { return true }),
+		Changes:     []cluster.Change{{ID: attack, Kind: cluster.KindEvent, Name: attack, Text: long, Client: attack, Time: now}},
 	}
-	view.Values[0].SetHosts([]activity.HostValue{{Node: attack, State: activity.Failed, Text: long, Reason: attack}})
+	view.Values[0].Hosts = []HostState{{Node: attack, State: "failed", Runs: long, Detail: attack}}
 	c.load(view, 390)
 	c.visitAllViews(attack, attack, attack, fmt.Sprintf("document.querySelector('main').textContent.includes(%q) && "+
 		"!document.querySelector('main img, b') && !window.isCaught && "+

@@ -3,7 +3,7 @@ package ui
 import (
 	"time"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 )
 
 // This file holds the steps of TestPageWorksInABrowser for a cluster without releases.
@@ -26,17 +26,17 @@ func showHostsKeyAndEvents(c *console) {
 	c.awaitText(".key", "Created3 h agoUsed by2 of 3 hosts")
 	c.awaitText(".recent", "No events")
 
-	// The handler was deleted, so the agent reports no problem for its failure.
-	view.Cluster, view.Changes = "used", []activity.Change{{
-		ID: "1", Kind: activity.KindEvent, Name: "greet", Client: "dana", Time: now, State: activity.Failed,
-		Runs: []activity.Run{{Node: "b", State: activity.Failed, Reason: "exit code 1", Begin: now, IsLatest: true}},
+	// The agent has not learned of this failure yet.
+	view.Cluster, view.Changes = "used", []cluster.Change{{
+		ID: "1", Kind: cluster.KindEvent, Name: "greet", Client: "dana", Time: now,
+		State: "failed", Result: "failed on b", IsNew: true,
 	}}
-	view.Changes[0].Summarize()
+	view.Problems = nil
 	c.load(view, 1280)
 	c.awaitText(".recent", "greetby dana")
-	c.awaitText(".recent", "Failed on b (exit code 1).")
-	c.awaitText("h1", "1 problem")
-	c.awaitCount(".releases, .timeline", 0)
+	c.awaitText(".recent", "Failed on b.")
+	c.awaitText("h1", "greet: failed on b")
+	c.awaitCount(".releases", 0)
 	c.openTab("Cluster")
 	c.awaitText(".certificates", "dkeeperEvicted")
 }

@@ -32,12 +32,17 @@ var files embed.FS
 type Page struct {
 	// View returns the current data of the page, which is sent as JSON.
 	View func() View
-	// Runs returns the latest runs on a host, newest first. If id is not empty, it selects a value or an event.
-	Runs func(ctx context.Context, host, id string) ([]Run, error)
-	// PastRuns returns the history of the jobs on a host.
-	PastRuns func(ctx context.Context, host string) Table
+	// Runs returns the latest runs on a host, newest first. If id is not empty, it selects a value or an event
+	// with that name.
+	Runs func(ctx context.Context, host, id, name string) ([]Run, error)
+	// Jobs returns the latest results of all jobs.
+	Jobs func(context.Context) (JobList, error)
+	// JobRuns returns the runs of a job on all hosts, or of all jobs on a host. One of the names is empty.
+	JobRuns func(ctx context.Context, job, host string) (RunList, error)
+	// Event returns the result of an event. Its name may be empty.
+	Event func(ctx context.Context, id, name string) (Event, error)
 	// Security returns the tables of the page Security.
-	Security func(context.Context) []Table
+	Security func(context.Context) ([]Table, error)
 	// Do performs an action that the user requested, and returns a message for the user.
 	Do func(ctx context.Context, action string, input map[string]string) (result string, err error)
 
@@ -101,10 +106,20 @@ func (p *Page) handler(host string) http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
-	mux.Handle("GET /view", requireKey(p.key, p.serveView))
-	mux.Handle("GET /runs", requireKey(p.key, p.serveRuns))
-	mux.Handle("GET /past-runs", requireKey(p.key, p.servePastRuns))
-	mux.Handle("GET /security", requireKey(p.key, p.serveSecurity))
+	mux.Handle("GET /view", serveData(p.key, func(*http.Request) (View, error) { return p.View(), nil }))
+	mux.Handle("GET /runs", serveData(p.key, func(r *http.Request) ([]Run, error) {
+		return p.Runs(r.Context(), r.FormValue("host"), r.FormValue("id"), r.FormValue("name"))
+	}))
+	mux.Handle("GET /jobs", serveData(p.key, func(r *http.Request) (JobList, error) { return p.Jobs(r.Context()) }))
+	mux.Handle("GET /job-runs", serveData(p.key, func(r *http.Request) (RunList, error) {
+		return p.JobRuns(r.Context(), r.FormValue("job"), r.FormValue("host"))
+	}))
+	mux.Handle("GET /event", serveData(p.key, func(r *http.Request) (Event, error) {
+		return p.Event(r.Context(), r.FormValue("id"), r.FormValue("name"))
+	}))
+	mux.Handle("GET /security", serveData(p.key, func(r *http.Request) ([]Table, error) {
+		return p.Security(r.Context())
+	}))
 	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
 	return withBrowserChecks(host, mux)
 }
@@ -148,26 +163,19 @@ func withBrowserChecks(host string, inner http.Handler) http.Handler {
 
 func isEqualSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-func (p *Page) serveView(w http.ResponseWriter, _ *http.Request) { writeJSON(w, p.View()) }
-
-func (p *Page) serveSecurity(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, p.Security(r.Context()))
+// serveData answers each request that has the key with the JSON of read, or with the text of its error.
+func serveData[T any](key string, read func(*http.Request) (T, error)) http.Handler {
+	return requireKey(key, func(w http.ResponseWriter, r *http.Request) {
+		data, err := read(r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+			return
+		}
+		writeJSON(w, data)
+	})
 }
 
-func (p *Page) servePastRuns(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, p.PastRuns(r.Context(), r.FormValue("host")))
-}
-
-func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
-	runs, err := p.Runs(r.Context(), r.FormValue("host"), r.FormValue("id"))
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadGateway)
-		return
-	}
-	writeJSON(w, runs)
-}
-
-func writeJSON[T View | []Run | Table | []Table | map[string]string](w http.ResponseWriter, data T) {
+func writeJSON[T any](w http.ResponseWriter, data T) {
 	var out bytes.Buffer
 	if err := json.NewEncoder(&out).Encode(data); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

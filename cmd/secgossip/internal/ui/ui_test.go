@@ -31,7 +31,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 	done := 0
 	page := &Page{
 		View: func() View { return View{Cluster: "secret"} },
-		Runs: func(context.Context, string, string) ([]Run, error) { return []Run{{Title: "secret"}}, nil },
+		Runs: func(context.Context, string, string, string) ([]Run, error) { return []Run{{Title: "secret"}}, nil },
 		Do:   func(context.Context, string, map[string]string) (string, error) { done++; return "done", nil },
 		key:  key,
 	}

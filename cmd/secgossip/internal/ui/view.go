@@ -3,7 +3,7 @@ package ui
 import (
 	"time"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 )
 
 // View holds the state of the cluster that the page shows. Each list has a note with the reason why it is unknown or
@@ -19,29 +19,73 @@ type View struct {
 	Hosts     []Host    `json:"hosts"`      // hosts with problems first
 	HostsNote string    `json:"hosts_note"` // why Hosts, Problems and Authorities are missing
 
-	Values      []Release         `json:"values"`
-	ValuesNote  string            `json:"values_note"`
-	Changes     []activity.Change `json:"changes"` // newest first; their runs have the most urgent first
-	ChangesNote string            `json:"changes_note"`
+	Values      []Value          `json:"values"`
+	ValuesNote  string           `json:"values_note"`
+	Changes     []cluster.Change `json:"changes"` // newest first
+	ChangesNote string           `json:"changes_note"`
 
 	Key         Key         `json:"key"`
 	Authorities []Authority `json:"authorities"`
 	Log         []string    `json:"log"` // warnings of the agent, newest first
 	LogNote     string      `json:"log_note"`
-	Commands    Commands    `json:"commands"`
 }
 
-// Commands holds the texts that the page formats as commands. They mark each command with backticks.
-type Commands struct {
-	Set   string `json:"set"`
-	Event string `json:"event"`
+// Value is a stored value with the table of `secgossip get NAME`.
+type Value struct {
+	Name      string      `json:"name"`
+	Text      string      `json:"value"`
+	Client    string      `json:"set_by"`
+	Time      time.Time   `json:"set_at"`
+	IsRevoked bool        `json:"client_evicted"`
+	State     string      `json:"state"`  // the most urgent state of the hosts
+	Result    string      `json:"result"` // a phrase for all hosts
+	Hosts     []HostState `json:"hosts"`
 }
 
-// Release is a stored value, with the way back after a failed rollout.
-type Release struct {
-	activity.Value
-	FailedChange string `json:"failed_change"` // ID of the latest change that has left a host in a failed state
-	Advice       string `json:"advice"`        // marks each command with backticks; empty without FailedChange
+// HostState is the verdict on one host for an event or a value. Lists have the most urgent host first.
+type HostState struct {
+	Node   string `json:"node"`
+	State  string `json:"state"`
+	Detail string `json:"detail"`
+	Runs   string `json:"runs,omitempty"` // the text that the host runs for a value
+}
+
+// Event is the result of `secgossip handlers outcome`, with the runs of the event.
+type Event struct {
+	Name      string      `json:"name"`
+	State     string      `json:"state"` // empty if no host has a record
+	Result    string      `json:"result"`
+	MayBeStep bool        `json:"may_be_step"` // see cluster.Outcome
+	Hosts     []HostState `json:"hosts"`
+	RunList
+}
+
+// RunList is the result of `secgossip handlers runs NAME`, newest first.
+type RunList struct {
+	Runs []JobRun `json:"runs"`
+	Note string   `json:"note"` // why Runs is incomplete
+}
+
+// JobRun is a cluster.JobRun with escaped texts.
+type JobRun struct {
+	cluster.JobRun
+	Text string `json:"text"` // the result with its reason
+	Took string `json:"took"`
+}
+
+// JobList holds each job with its latest results, failures first.
+type JobList struct {
+	Jobs []Job  `json:"jobs"`
+	Note string `json:"note"` // why Jobs is incomplete
+}
+
+// Job holds the latest run of a job on each host.
+type Job struct {
+	Name      string   `json:"name"`
+	State     string   `json:"state"` // empty without a run
+	Result    string   `json:"result"`
+	HasUndone bool     `json:"undone"`
+	Runs      []JobRun `json:"runs"` // the most urgent first
 }
 
 // Key describes the gossip key that the agent uses.
@@ -58,7 +102,6 @@ type Key struct {
 type Problem struct {
 	What     string    `json:"what"`
 	Next     string    `json:"next"`
-	Rollback string    `json:"rollback"` // the console's own command in Next, with backticks; may be empty
 	Nodes    []string  `json:"nodes"`
 	Since    time.Time `json:"since,omitzero"`
 	IsAdvice bool      `json:"advice"`
@@ -94,18 +137,16 @@ type Authority struct {
 	IsEvicted bool      `json:"evicted"`
 }
 
-// Run is one run of a handler on one host, with its output.
+// Run holds the output of one run on one host. The verdict is in its JobRun.
 type Run struct {
-	ID       string         `json:"id"` // ID of the value or the event; empty for a member event
-	Title    string         `json:"title"`
-	Client   string         `json:"client"`
-	Begin    time.Time      `json:"begin"`
-	Seconds  float64        `json:"seconds"` // 0 if the duration is not known
-	State    activity.State `json:"state"`
-	Reason   string         `json:"reason"`
-	Outputs  []Output       `json:"outputs"`
-	Notes    []string       `json:"notes"`
-	IsHidden bool           `json:"hidden"` // the client may not read the output
+	ID       string    `json:"id"` // ID of the value or the event; empty for a member event
+	Title    string    `json:"title"`
+	Begin    time.Time `json:"begin"`
+	Result   string    `json:"result"` // as in `secgossip handlers runs`, such as "exit 1"
+	IsActive bool      `json:"active"`
+	Outputs  []Output  `json:"outputs"`
+	Notes    []string  `json:"notes"`
+	IsHidden bool      `json:"hidden"` // the client may not read the output
 }
 
 // Output is the text that a run has written to one stream.
@@ -114,7 +155,7 @@ type Output struct {
 	Text   string `json:"text"`
 }
 
-// Table is a list on the page Security, or in the view of a host.
+// Table is a list on the page Security.
 type Table struct {
 	Title   string     `json:"title"`
 	Columns []string   `json:"columns"`

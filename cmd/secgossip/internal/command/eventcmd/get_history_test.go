@@ -18,14 +18,15 @@ func TestHistoryShowsTheStepsOfARolloutTogether(t *testing.T) {
 	}{
 		{0, "a", "1", "event", "v1", "done"}, {1, "b", "2", "event", "v1", "done"},
 		{2, "c", "3", "event", "v1", "failed"},
-		{3, "a", "4", "event", "v1", "done"},  // the same host again
-		{30, "b", "5", "event", "v1", "done"}, // much later
+		{3, "a", "4", "event", "v1", "done"},
+		{30, "b", "5", "event", "v1", "done"},
 		{31, "a", "6", "event", "v2", "done"}, {31, "b", "6", "event", "v2", "done"},
 		{32, "c", "7", "set", "v2", "done"},
 	} {
 		begin := time.Unix(0, 0).Add(r.minute * time.Minute)
 		runs = append(runs, cluster.PastRun{
-			Node: r.node, ID: r.id, Kind: r.kind, Value: r.value, Client: "ci", State: r.state, Begin: begin, End: begin,
+			LTime: uint64(max(r.minute, 2)), // the first three events share their Lamport time
+			Node:  r.node, ID: r.id, Kind: r.kind, Value: r.value, Client: "ci", State: r.state, Begin: begin, End: begin,
 		})
 	}
 	got := lists.Convert(historyRows(runs)[1:], func(row []string) string { return strings.Join(row[1:], " ") })

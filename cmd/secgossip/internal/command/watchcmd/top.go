@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	xterm "golang.org/x/term"
 
-	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/console"
@@ -57,11 +56,7 @@ func printTop(ctx context.Context, e *cli.Env, s *session.Session, w *cluster.Wa
 	}
 	w.AskOnce(ctx)
 	current := w.Snapshot()
-	view := struct {
-		cluster.Snapshot
-		Values []activity.Value `json:"values"`
-	}{current, current.ListValues()}
-	err := e.PrintResult(view, func(w io.Writer) {
+	err := e.PrintResult(current, func(w io.Writer) {
 		for _, line := range (console.TopPage{View: current, Width: pipeWidth, Now: current.SeenAt}).Lines() {
 			fmt.Fprintln(w, line)
 		}

@@ -41,16 +41,19 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 			defer stop()
 			w, canFire := cluster.NewWatcher(s), s.IsGranted(rpcauth.FireEvent) // the agent still checks each event
 			format := console.HintFormat(e.LocalizeHint)
-			if s.Operator == nil {
-				format = format.WithoutClient()
-			}
 			page := &ui.Page{
 				View: func() ui.View { return console.BrowserViewOf(w.Snapshot(), canFire, format) },
-				Runs: func(ctx context.Context, host, id string) ([]ui.Run, error) {
-					return console.ReadPageRuns(ctx, s, w.Snapshot(), host, id)
+				Runs: func(ctx context.Context, host, id, name string) ([]ui.Run, error) {
+					return console.ReadPageRuns(ctx, s, w.Snapshot().Health.Node, host, id, name)
 				},
-				PastRuns: func(ctx context.Context, host string) ui.Table { return console.ReadPastRuns(ctx, s, host) },
-				Security: func(ctx context.Context) []ui.Table {
+				Jobs: func(ctx context.Context) (ui.JobList, error) { return console.ReadJobs(ctx, s) },
+				JobRuns: func(ctx context.Context, job, host string) (ui.RunList, error) {
+					return console.ReadJobRuns(ctx, s, job, host)
+				},
+				Event: func(ctx context.Context, id, name string) (ui.Event, error) {
+					return console.ReadEvent(ctx, s, id, name)
+				},
+				Security: func(ctx context.Context) ([]ui.Table, error) {
 					return console.ReadSecurity(ctx, s, w.Snapshot().Health.Node, format)
 				},
 				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {

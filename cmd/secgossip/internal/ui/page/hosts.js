@@ -4,6 +4,7 @@ import {historyPanel} from './changes.js';
 import {h} from './dom.js';
 import {compareText, count, formatDate, formatPeriod, formatRoundTrip, plural} from './format.js';
 import {listProblems, problemList} from './health.js';
+import {runsCard} from './jobs.js';
 import {
   age,
   badge,
@@ -15,35 +16,35 @@ import {
   hostLink,
   hostStatus,
   icon,
-  isFinished,
   isLive,
   labelOf,
   note,
   release,
   search,
   searchBox,
-  sentence,
   table,
   valueLink,
 } from './parts.js';
-import {pastRunsCard, runList} from './runs.js';
+import {runList} from './runs.js';
 import {getOption, setOption} from './state.js';
-import {timelineCard} from './timeline.js';
-import {stateOfHost} from './values.js';
+import {valueRow} from './values.js';
 
-const maxValueColumns = 3;
+const maxValueColumns = 3,
+  maxListedTags = 4;
 
 const tagsOf = host =>
   Object.entries(host.tags ?? {})
     .map(([name, value]) => `${name}=${value}`)
     .sort();
-const tagList = host =>
-  tagsOf(host).length
-    ? h(
-        'span.tags',
-        tagsOf(host).map(tag => h('span.tag', {title: tag}, tag)),
-      )
-    : '–';
+function tagList(host, limit = Infinity) {
+  const tags = tagsOf(host);
+  return h(
+    'span.tags',
+    tags.slice(0, limit).map(tag => h('span.tag', {title: tag}, tag)),
+    tags.length > limit && h('span.soft', `${tags.length - limit} more`),
+    !tags.length && '–',
+  );
+}
 
 export const hostTitle = host => [hostLink(host.name), host.keeper && badge('', 'keeper')];
 
@@ -62,11 +63,13 @@ const valueCell = host =>
     ? '–'
     : h(
         'span.state',
-        {title: labelOf(host.state)},
+        {title: host.detail},
         icon(host.state),
-        host.value && release(host.value),
-        !isFinished(host) && h('span.soft', labelOf(host.state)),
+        release(host.runs),
+        host.state !== 'done' && h('span.soft', labelOf(host.state)),
       );
+
+const listFollowers = value => (value.hosts ?? []).filter(host => host.state !== 'no handler');
 
 // listColumns returns the title, the cell and the sort key of each column.
 function listColumns(view, values) {
@@ -82,10 +85,10 @@ function listColumns(view, values) {
       .map(([name, hosts]) => [
         name,
         host => valueCell(hosts.get(host.name)),
-        host => hosts.get(host.name)?.value ?? '',
+        host => hosts.get(host.name)?.runs ?? '',
       ]),
     ['Address', host => host.address || '–', host => host.address],
-    ['Tags', tagList, host => tagsOf(host).join()],
+    ['Tags', host => tagList(host, maxListedTags), host => tagsOf(host).join()],
     ['Round trip', host => roundTrip(view, host), host => String(Math.round((host.rtt_s ?? 1e3) * 1e6))],
     ['Agent', host => release(host.version), host => host.version],
   ];
@@ -94,9 +97,8 @@ function listColumns(view, values) {
 export function hostsView(view) {
   if (view.hosts_note) return [heading('Hosts'), h('section.card', note(view.hosts_note))];
   const values = view.values
-    .filter(v => v.hosts.length)
-    .sort((a, b) => compareText(a.name, b.name))
-    .map(v => [v.name, new Map(v.hosts.map(host => [host.node, host]))]);
+    .toSorted((a, b) => compareText(a.name, b.name))
+    .map(v => [v.name, new Map(listFollowers(v).map(host => [host.node, host]))]);
   const statesOf = host => values.flatMap(([, hosts]) => hosts.get(host.name) ?? []);
   const found = search(view.hosts, host =>
     [
@@ -106,7 +108,7 @@ export function hostsView(view) {
       host.address,
       host.version,
       ...tagsOf(host),
-      ...statesOf(host).flatMap(v => [v.value, labelOf(v.state)]),
+      ...statesOf(host).flatMap(v => [v.runs, labelOf(v.state)]),
     ].join(' '),
   );
 
@@ -119,7 +121,7 @@ export function hostsView(view) {
       ? 3
       : host.status !== 'alive' || statesOf(host).some(v => v.state === 'failed')
         ? 0
-        : statesOf(host).every(isFinished)
+        : statesOf(host).every(v => v.state === 'done')
           ? 2
           : 1;
   const keys = new Map(found.map(host => [host, sorted ? sorted[2](host) : String(urgency(host))]));
@@ -152,31 +154,18 @@ export function hostsView(view) {
   ];
 }
 
-// changesOf returns the absences of a host, and one change for each of its runs.
-const changesOf = (view, name) =>
-  view.changes.flatMap(change =>
-    change.kind === 'host' && change.name === name
-      ? [change]
-      : (change.runs ?? [])
-          .filter(run => run.node === name)
-          .map(run => ({
-            ...change,
-            time: run.begin,
-            state: run.state,
-            result: sentence([run.repaired_at ? 'failed' : run.state, run.reason].filter(Boolean).join(': ')),
-            end: run.repaired_at,
-            ending: run.repaired_at && run.state,
-          })),
-  );
-
 export function hostView(view, name) {
   const host = view.hosts.find(host => host.name === name),
-    changes = changesOf(view, name);
+    changes = view.changes.filter(c => c.kind === 'host' && c.name === name);
   const history = card('history', 'History', null, historyPanel(view, changes, 10));
   if (view.hosts_note) return [heading(name), h('section.card', note(view.hosts_note)), history];
-  if (!host) return changes.length ? [heading(name, badge('gone', 'Not in the cluster')), history] : null;
+  if (!host) return changes.length ? [heading(name, badge('left', 'Not in the cluster')), history] : null;
   const problems = listProblems(view, name);
-  const values = view.values.flatMap(v => v.hosts.filter(entry => entry.node === name).map(entry => [v.name, entry]));
+  const values = view.values.flatMap(value =>
+    listFollowers(value)
+      .filter(entry => entry.node === name)
+      .map(entry => [value.name, valueLink(value.name), ...valueRow(entry)]),
+  );
   return [
     heading(name, hostStatus(host), host.keeper && badge('', 'keeper')),
     problems.length > 0 && h('section.card.health.alarm', problemList(problems)),
@@ -193,25 +182,8 @@ export function hostView(view, name) {
         ['Tags', tagList(host)],
       ]),
     ),
-    timelineCard(view, {name: changes.find(c => c.kind === 'value')?.name, node: name}),
-    h(
-      'div.columns',
-      h(
-        'div.stack',
-        values.length > 0 &&
-          card(
-            'values',
-            'Values',
-            null,
-            table(
-              ['Name', 'Latest run', 'State'],
-              values.map(([value, entry]) => [value, valueLink(value), release(entry.value), stateOfHost(entry)]),
-            ),
-          ),
-        card('runs', 'Latest runs and their output', null, runList(view, name)),
-      ),
-      history,
-    ),
-    pastRunsCard(view, name),
+    values.length > 0 && card('values', 'Values', null, table(['Name', 'Runs', 'State'], values)),
+    runsCard(view, 'Runs', {host: name}),
+    h('div.columns', card('runs', 'Latest output', null, runList(view, name)), history),
   ];
 }

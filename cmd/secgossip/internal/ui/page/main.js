@@ -1,24 +1,27 @@
 // This module polls `secgossip ui`, and shows the view that the address names.
 
-import {changeView, changesView} from './changes.js';
+import {changesView} from './changes.js';
 import {clusterView, logView} from './cluster.js';
 import {h, update} from './dom.js';
+import {eventView} from './event.js';
 import {formatClock, second} from './format.js';
 import {listProblems} from './health.js';
 import {hostView, hostsView} from './hosts.js';
+import {jobView, jobsView} from './jobs.js';
 import {overview} from './overview.js';
 import {empty, heading, note, sentence} from './parts.js';
 import {securityView} from './security.js';
-import {addressOf, call, readAddress, silence} from './state.js';
+import {addressOf, call, expireAnswers, readAddress, silence} from './state.js';
 import {valueView, valuesView} from './values.js';
 
-// Each tab has a path, a title, a view, a view for one of its items, and the notes that explain why an item may be
+// Each tab has a path, a title, a view, a view for one of its items, and the note that explains why an item may be
 // missing. The view of a missing item returns nothing.
 const tabs = [
   ['', 'Overview', overview],
   ['hosts', 'Hosts', hostsView, hostView],
-  ['values', 'Values', valuesView, valueView, ['values_note']],
-  ['changes', 'Changes', changesView, changeView, ['changes_note', 'values_note']],
+  ['jobs', 'Jobs', jobsView, jobView],
+  ['values', 'Values', valuesView, valueView, 'values_note'],
+  ['changes', 'Changes', changesView, eventView],
   ['cluster', 'Cluster', clusterView],
   ['security', 'Security', securityView],
   ['log', 'Log', logView],
@@ -32,7 +35,7 @@ let view,
 
 function show() {
   const [path, item] = readAddress().parts;
-  const [, title, listView, itemView, notes = []] = tabs.find(([tab]) => tab === path) ?? [];
+  const [, title, listView, itemView, noteName] = tabs.find(([tab]) => tab === path) ?? [];
   const problems = view ? listProblems(view).length : 0;
   update(
     header,
@@ -60,7 +63,7 @@ function show() {
   main.classList.toggle('stale', Boolean(reason));
   if (!view) return update(main, !reason && note('asking the agent …'));
 
-  const doubt = notes.map(name => view[name]).find(Boolean);
+  const doubt = view[noteName];
   const content = (item ? itemView?.(view, item) : listView?.(view)) ?? [
     heading(doubt ? item : 'Not found'),
     note(doubt) || empty('This agent has no record of that item. ', h('a', {href: addressOf()}, 'Go to the overview')),
@@ -100,6 +103,7 @@ history.scrollRestoration = 'manual';
 addEventListener('scrollend', () => history.replaceState({top: scrollY}, ''));
 addEventListener('hashchange', () => {
   main.replaceChildren(); // a search box shows the search of the new address
+  expireAnswers();
   show();
   main.focus({preventScroll: true});
   scrollTo({top: history.state?.top ?? 0});

@@ -37,18 +37,34 @@ export async function call(path, {onStall, ...options} = {}) {
 
 const answers = new Map(); // by path
 
-// read returns the latest answer for a path, with its items, its error and the trigger at the time of the call. It asks
-// again after the pause that pauseOf returns for that answer.
-export function read(path, trigger, pauseOf) {
+const activePause = 2 * second,
+  idlePause = 60 * second;
+
+// triggerOf returns a text that changes if the hosts may have new records.
+const triggerOf = view =>
+  JSON.stringify([
+    view.changes.slice(0, 20).map(change => change.id + change.result),
+    view.problems.map(problem => problem.what),
+    view.values.map(value => value.set_at + value.result),
+    view.key.epoch,
+  ]);
+
+// read returns the latest answer for a path. It has data, an error, or neither before the first answer. After an error,
+// it keeps its previous data. read asks again soon if the view has changed, or if isActive is true for the data.
+export function read(view, path, parameters = {}, isActive = () => false) {
+  path += '?' + new URLSearchParams(parameters);
   const answer = answers.get(path) ?? {askedAt: -Infinity};
   answers.delete(path); // the oldest entry is then the entry that was not shown for the longest time
   answers.set(path, answer);
   if (answers.size > maxAnswers) answers.delete(answers.keys().next().value);
-  if (!answer.isPending && !document.hidden && performance.now() - answer.askedAt >= pauseOf(answer)) {
+  const trigger = triggerOf(view);
+  const isBusy = trigger !== answer.trigger || answer.error || (answer.data && isActive(answer.data));
+  const pause = isBusy ? activePause : idlePause;
+  if (!answer.isPending && !document.hidden && !view.failure && performance.now() - answer.askedAt >= pause) {
     answer.isPending = true;
     call(path)
       .then(
-        items => ({items: items ?? [], error: ''}),
+        data => ({data: data ?? [], error: ''}),
         error => ({error: error.message}),
       )
       .then(result => {
@@ -59,11 +75,24 @@ export function read(path, trigger, pauseOf) {
   return answer;
 }
 
+// expireAnswers makes read ask again, because an answer from an earlier visit may be outdated.
+export const expireAnswers = () => answers.forEach(answer => (answer.askedAt = -Infinity));
+
+// doubtOf returns the reason why an answer is missing or incomplete. The alert of the page explains a lost agent.
+export function doubtOf(view, {data, error}) {
+  if (view.failure) return !data && 'unknown until the agent answers';
+  return error || (data ? data.note : 'asking the cluster …');
+}
+
 // redraw asks main.js to show the present view again.
 export const redraw = () => dispatchEvent(new Event('redraw'));
 
 // addressOf returns the address of a view, as in #/hosts/web-1.
 export const addressOf = (...parts) => '#/' + parts.map(encodeURIComponent).join('/');
+
+// addressOfRun returns the address of a run's event, with the output of its host.
+export const addressOfRun = run =>
+  addressOf('changes', run.id) + '?' + new URLSearchParams({name: run.event, output: run.node});
 
 // readAddress returns the parts and the options of the present address.
 export function readAddress() {

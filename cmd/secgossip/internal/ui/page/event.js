@@ -1,0 +1,68 @@
+// This module shows one event: the verdicts of `secgossip handlers outcome`, its runs, and their output.
+
+import {h} from './dom.js';
+import {formatClock} from './format.js';
+import {runTable} from './jobs.js';
+import {
+  age,
+  badge,
+  card,
+  empty,
+  firstOf,
+  heading,
+  hostLink,
+  isOpen,
+  labelOf,
+  lookOf,
+  note,
+  release,
+  sentence,
+  table,
+} from './parts.js';
+import {runList} from './runs.js';
+import {doubtOf, getOption, read} from './state.js';
+
+const stepNote =
+  'this event selects hosts by name. If it is a step of a rollout, other steps may have failed or not run';
+
+const hostTable = hosts =>
+  table(
+    ['Host', 'Result'],
+    hosts.map(({node, state, detail}) => [node, hostLink(node), h('span.state', badge(state), h('span.soft', detail))]),
+  );
+
+export function eventView(view, id) {
+  const change = view.changes.find(c => c.id === id);
+  const answer = read(
+    view,
+    'event',
+    {id, name: change?.name ?? getOption('name')},
+    event => event.hosts?.some(host => isOpen(host.state)) || event.runs?.some(run => isOpen(run.result)),
+  );
+  const event = answer.data ?? {},
+    {hosts, runs} = event;
+  const name = event.name || change?.name,
+    text = change?.text ?? runs?.[0]?.argument;
+  const mostUrgent = hosts?.find(host => runs?.some(run => run.node === host.node)) ?? runs?.[0];
+  const node = getOption('output') || mostUrgent?.node;
+  const doubt = doubtOf(view, answer);
+  return [
+    heading(
+      [name || id, ' ', text && release(text)],
+      event.state && badge(lookOf(event), labelOf(event.state)),
+      change && h('p.soft', `By ${change.client}, `, age(change.time), ` at ${formatClock(change.time)}`),
+    ),
+    Boolean(doubt) && h('section.card', note(doubt)),
+    !doubt && !hosts && !runs?.length && h('section.card', empty('No host has a record of this event.')),
+    hosts &&
+      card(
+        'hosts',
+        'Hosts',
+        h('span.soft', sentence(event.result)),
+        firstOf('hosts', hosts, 10, hostTable),
+        event.may_be_step && note(stepNote),
+      ),
+    runs?.length > 0 && card('labeled job-runs', 'Runs', null, runTable(runs)),
+    node && card('output', ['Output on ', hostLink(node)], null, runList(view, node, {id, name: name ?? ''})),
+  ];
+}
