@@ -9,9 +9,6 @@ import (
 )
 
 const (
-	// dayEvents is the number of events in a day with one event per second.
-	dayEvents = 24 * 60 * 60
-
 	// dayRate is the rate at which the benchmark fires these events, per second. The simulated day takes a
 	// few minutes.
 	dayRate = 400
@@ -46,17 +43,4 @@ func fireSteadily(ctx context.Context, s system, count int) error {
 	}
 	firing.Wait()
 	return errors.Join(problems...)
-}
-
-// measureDay fires the events of a day and then measures the memory of the idle agents.
-func measureDay(ctx context.Context, s system) ([]figure, error) {
-	if err := errors.Join(fireSteadily(ctx, s, dayEvents), wait(ctx, dayRest)); err != nil {
-		return nil, err
-	}
-	idle, err := sampleIdle(ctx, s)
-	const what = "after the events of a day: "
-	return []figure{
-		{what + "private memory of an agent", "MiB", idle.anonymous},
-		{what + "the same with its share of the program (Pss)", "MiB", idle.share},
-	}, err
 }

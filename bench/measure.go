@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -27,58 +25,8 @@ type measurement struct {
 	measure func(context.Context, system) ([]figure, error)
 }
 
-// losses lists the measurements of lost events, which run in order on one cluster.
-var losses = []measurement{
-	{"1,000 events at 100/s", func(ctx context.Context, s system) ([]figure, error) {
-		return measureLoss(ctx, s, "1,000 of 64 B at 100/s", 1000, 64, 10*time.Millisecond)
-	}},
-	{"470 B at 100/s", func(ctx context.Context, s system) ([]figure, error) {
-		return measureLoss(ctx, s, "1,000 of 470 B at 100/s", 1000, 470, 10*time.Millisecond)
-	}},
-	{"flood", func(ctx context.Context, s system) ([]figure, error) {
-		return measureLoss(ctx, s, "20,000 of 64 B, one client", 20_000, 64, 0)
-	}},
-}
-
 // errBusy is returned if an agent refuses an event because of overload.
 var errBusy = errors.New("busy")
-
-// measureStart measures the time until an additional agent answers a call.
-func measureStart(ctx context.Context, s system) ([]figure, error) {
-	took, err := s.timeStartup(ctx)
-	return []figure{{"start until a call is answered, median", "ms", milliseconds(took)}}, err
-}
-
-// latencyEvents is the number of events in the latency measurement.
-const latencyEvents = 100
-
-func measureLatency(ctx context.Context, s system) ([]figure, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	streams, err := listenAll(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	var took []time.Duration
-	mark := rand.Text()[:8] // Serf may still deliver events of an earlier turn
-	for i := range latencyEvents {
-		payload := fmt.Sprintf("latency-%d-%s", i, mark)
-		begun := time.Now()
-		if err := s.fire(ctx, payload); err != nil {
-			return nil, err
-		}
-		for agent, events := range streams {
-			if err := awaitPayload(ctx, events, payload); err != nil {
-				return nil, fmt.Errorf("event %d at agent %d: %w", i, agent, err)
-			}
-		}
-		took = append(took, time.Since(begun))
-	}
-	return []figure{
-		{"one event at all agents, median", "ms", milliseconds(percentile(took, 50))},
-		{"one event at all agents, p99", "ms", milliseconds(percentile(took, 99))},
-	}, nil
-}
 
 // awaitPayload waits for one payload, and skips late payloads of earlier events.
 func awaitPayload(ctx context.Context, events <-chan string, payload string) error {
@@ -104,53 +52,6 @@ func awaitPayload(ctx context.Context, events <-chan string, payload string) err
 // push/pull interval.
 const lossTimeout = 35 * time.Second
 
-// measureLoss fires count events of the given size, one per interval or as fast as possible if interval is 0.
-// It reports the share of accepted events that the other agents did not receive.
-func measureLoss(ctx context.Context, s system, what string, count, size int, interval time.Duration) ([]figure, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	streams, err := listenAll(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	fired := make(map[string]bool)
-	next := time.Now()
-	for i := range count {
-		payload := padded(fmt.Sprintf("%s-%d-", what, i), size)
-		switch err := s.fire(ctx, payload); {
-		case err == nil:
-			fired[payload] = true
-		case !errors.Is(err, errBusy):
-			return nil, err
-		}
-		next = next.Add(interval)
-		if err := wait(ctx, time.Until(next)); err != nil {
-			return nil, err
-		}
-	}
-	var lost, doubled int
-	var mu sync.Mutex
-	var counting sync.WaitGroup
-	for _, events := range streams[1:] {
-		counting.Go(func() {
-			l, d, countErr := countMissing(ctx, events, fired)
-			mu.Lock()
-			defer mu.Unlock()
-			lost, doubled, err = lost+l, doubled+d, errors.Join(err, countErr)
-		})
-	}
-	counting.Wait()
-	if err != nil {
-		return nil, err
-	}
-	others := float64(len(fired) * (s.size() - 1))
-	figures := []figure{{what + ": lost on the other agents", "%", 100 * float64(lost) / others}}
-	if doubled > 0 {
-		figures = append(figures, figure{what + ": come twice", "%", 100 * float64(doubled) / others})
-	}
-	return figures, nil
-}
-
 // countMissing returns the number of fired events that did not arrive, and the number of duplicates.
 func countMissing(ctx context.Context, events <-chan string, fired map[string]bool) (lost, doubled int, err error) {
 	heard := make(map[string]bool)
@@ -172,13 +73,6 @@ func countMissing(ctx context.Context, events <-chan string, fired map[string]bo
 		}
 	}
 	return 0, doubled, nil
-}
-
-func measureRotation(ctx context.Context, s system) ([]figure, error) {
-	begun := time.Now()
-	err := s.rotate(ctx)
-	took := milliseconds(time.Since(begun))
-	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", took}}, err
 }
 
 func listenAll(ctx context.Context, s system) (streams []<-chan string, err error) {
@@ -283,7 +177,8 @@ func statOf(pid int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])), nil
+	_, rest, _ := strings.CutLast(string(text), ")")
+	return strings.Fields(rest), nil
 }
 
 // processTree returns pid and the IDs of all its descendants.

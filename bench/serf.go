@@ -191,16 +191,6 @@ func (a *serfAgent) stop() error {
 	return nil
 }
 
-func (s *serf) timeStartup(ctx context.Context) (time.Duration, error) {
-	begun := time.Now()
-	a, err := s.start(ctx, "web-new")
-	took := time.Since(begun)
-	if err != nil {
-		return 0, err
-	}
-	return took, a.stop()
-}
-
 func (s *serf) command(ctx context.Context, _ bool, args ...string) *exec.Cmd {
 	args = slices.Insert(args, 1, "-rpc-addr="+s.agents[0].rpc) // flags must precede the event name
 	return exec.CommandContext(ctx, s.bin, args...)

@@ -22,7 +22,7 @@ const (
 	sshdPrelude = `mount -t tmpfs -o mode=755 run /run && mkdir /run/sshd && mount --bind "$0" /etc/passwd && exec "$@"`
 
 	// sshUsers holds the only users of an sshd. The shell of the user bench reads no startup file.
-	sshUsers = "root:*:0:0::/:/usr/sbin/nologin\nsshd:*:59001:65534::/run/sshd:/usr/sbin/nologin\n" +
+	sshUsers = "root:*:0:0::/:/bin/sh\nsshd:*:59001:65534::/run/sshd:/usr/sbin/nologin\n" +
 		"bench:*:65534:65534::/:/bin/sh\n"
 )
 
@@ -46,7 +46,16 @@ func whyNoSSH() string {
 	return ""
 }
 
-func startSSHHosts(ctx context.Context, count int) (_ *sshHosts, err error) {
+// sshSetup describes the hosts to start.
+type sshSetup struct {
+	count int
+	user  string
+
+	environment func(host int) string       // returns the value of SetEnv; may be nil
+	route       func(port int) (int, error) // returns the port that leads to a server's port; may be nil
+}
+
+func startSSHHosts(ctx context.Context, setup sshSetup) (_ *sshHosts, err error) {
 	h := new(sshHosts)
 	if h.folder, err = os.MkdirTemp("", "secgossip-ssh-"); err != nil {
 		return nil, err
@@ -60,16 +69,23 @@ func startSSHHosts(ctx context.Context, count int) (_ *sshHosts, err error) {
 		return nil, err
 	}
 	config := ""
-	for i := range count {
-		port, err := h.startServer()
+	for i := range setup.count {
+		options := []string{"AllowUsers " + setup.user}
+		if setup.environment != nil {
+			options = append(options, "SetEnv "+setup.environment(i))
+		}
+		port, err := h.startServer(options)
+		if err == nil && setup.route != nil {
+			port, err = setup.route(port)
+		}
 		if err != nil {
 			return nil, err
 		}
 		h.names = append(h.names, fmt.Sprintf("web-%d", i+1))
 		config += fmt.Sprintf("Host %s\nPort %d\n", h.names[i], port)
 	}
-	config += "Host *\nHostName 127.0.0.1\nHostKeyAlias bench\nUser bench\nBatchMode yes\nIdentitiesOnly yes\n" +
-		fmt.Sprintf("IdentityFile %s\nUserKnownHostsFile %s\n", h.path("user"), h.path("known"))
+	config += "Host *\nHostName 127.0.0.1\nHostKeyAlias bench\nBatchMode yes\nIdentitiesOnly yes\n" +
+		fmt.Sprintf("User %s\nIdentityFile %s\nUserKnownHostsFile %s\n", setup.user, h.path("user"), h.path("known"))
 	err = errors.Join(
 		h.write("hosts", strings.Join(h.names, "\n")+"\n", 0o644), h.write("config", config, 0o644),
 		h.write("config-open", config+"ControlPath "+h.path("%n.socket")+"\n", 0o644),
@@ -115,7 +131,7 @@ func (h *sshHosts) start(args ...string) error {
 }
 
 // startServer starts an sshd on a free port.
-func (h *sshHosts) startServer() (port int, err error) {
+func (h *sshHosts) startServer(options []string) (port int, err error) {
 	probe, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
@@ -123,10 +139,10 @@ func (h *sshHosts) startServer() (port int, err error) {
 	probe.Close()
 	args := []string{"unshare", "--mount", "sh", "-c", sshdPrelude, h.path("passwd")}
 	args = append(args, sshdProgram, "-D", "-E", h.path("log"), "-f", os.DevNull, "-h", h.path("host"))
-	for _, option := range []string{
-		"ListenAddress " + probe.Addr().String(), "AuthorizedKeysFile " + h.path("user.pub"), "AllowUsers bench",
+	for _, option := range append(options,
+		"ListenAddress "+probe.Addr().String(), "AuthorizedKeysFile "+h.path("user.pub"),
 		"StrictModes no", "PidFile none", "UsePAM no", "PasswordAuthentication no", "DisableForwarding yes",
-	} {
+	) {
 		args = append(args, "-o", option)
 	}
 	return probe.Addr().(*net.TCPAddr).Port, h.start(args...)

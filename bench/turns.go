@@ -52,9 +52,6 @@ func measureInTurns(ctx context.Context, t trial, programs []*program) (err erro
 			}
 		}
 	}
-	if err := forEachSubject(subjects, true, func(_ int, s subject) error { return storeEvents(ctx, s) }); err != nil {
-		return err
-	}
 	for _, m := range t.measurements {
 		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
 		results := make([][]figure, len(subjects))
@@ -97,9 +94,6 @@ func forEachSubject(subjects []subject, isSimultaneous bool, do func(int, subjec
 func (s subject) recordFigures(figures []figure) {
 	var names []string
 	for _, f := range figures {
-		if s.setup.hasStoredEvents {
-			f.what += storedEventsLabel
-		}
 		s.program.figures = append(s.program.figures, f)
 		if !slices.Contains(names, f.what) {
 			names = append(names, f.what)

@@ -84,7 +84,7 @@ func compareWithSSH(ctx context.Context, bin string) (result table, err error) {
 		result.notes = append(result.notes, "Skipped ssh, pssh and Ansible: "+why+".")
 	} else {
 		fmt.Fprintf(os.Stderr, "starting %d sshd\n", waitHosts)
-		hosts, startErr := startSSHHosts(ctx, waitHosts)
+		hosts, startErr := startSSHHosts(ctx, sshSetup{count: waitHosts, user: "bench"})
 		if startErr != nil {
 			return result, startErr
 		}

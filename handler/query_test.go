@@ -84,8 +84,7 @@ func TestAQueryWithoutAnAnswerAfterHalfOfItsTimeIsReported(t *testing.T) {
 			if len(reports) > 0 {
 				t.Errorf("%s: reported %q early", claim, <-reports)
 			}
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 			close(reports)
 			if got := <-reports; got != test.want || len(reports) > 0 {
 				t.Errorf("%s: got %q, want %q and no more", claim, got, test.want)

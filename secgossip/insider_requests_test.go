@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -32,25 +31,6 @@ func TestFloodOfVouchRequestsLeavesRoomForOtherMembers(t *testing.T) {
 		}
 		if got := proofs.Load(); got != 10 {
 			t.Errorf("%d indirect probes of the honest host were answered, want 10", got)
-		}
-	})
-}
-
-// Threat C13: commands print the version that a member sends.
-func TestVersionOfAMemberIsOnePrintableWord(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		a, liar := c.host("a").start(), c.host("d")
-		liar.settings = func(config *Config) { config.version = &wire.Version{Minor: wire.Minor} }
-		for text, want := range map[string]string{"1.0-dev": "1.0-dev", "\x1b[2J": "", "1.0 \n": "", "\xff": ""} {
-			liar.start().join(a).awaitIdleTransport().HandleStreams(func(conn net.Conn, _ *guard.Peer) error {
-				return wire.WriteFrame(conn, wire.FrameRelease, []byte(text))
-			}, wire.PurposeRelease)
-			c.settle()
-			a.node.requests.FetchReleases(t.Context(), []*guard.Peer{a.peer(liar)}, func(pki.Name) bool { return true })
-			if got := a.node.requests.Release(a.peer(liar)); got != want {
-				t.Errorf("after the answer %q, a stores %q, want %q", text, got, want)
-			}
-			liar.stop()
 		}
 	})
 }

@@ -29,8 +29,7 @@ func TestFirstJoinAndNewTagAreSavedAtOnce(t *testing.T) {
 		c.settle()
 		go newcomer.setVersionTag("changed")
 		for range 1000 {
-			time.Sleep(time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(time.Millisecond)
 			if m, _ := a.node.Member(newcomer.name); m.Tags["version"] == "changed" {
 				break
 			}

@@ -1,4 +1,4 @@
-# Builds the packages for a tag, attests them, and attaches them to a draft release. See docs/internals/releases.md.
+# Builds the packages for a tag, attests them, and attaches them to a draft release. See CONTRIBUTING.md.
 name: release
 on:
   push:
@@ -33,4 +33,6 @@ jobs:
       - name: Attach the packages
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file CHANGELOG.md bin/packages/*
+        run: |
+          sed '/^### Upgrading/,$d' CHANGELOG.md |
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file - bin/packages/*

@@ -57,7 +57,8 @@ func endedChildren() map[endedChild]bool {
 		}
 		// The command name in parentheses may contain any character, see proc(5). The fields after it are the
 		// state, the parent pid and, in 20th place, the start time.
-		fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
+		_, rest, _ := bytes.CutLast(text, []byte(")"))
+		fields := bytes.Fields(rest)
 		if len(fields) < 20 || string(fields[0]) != "Z" || string(fields[1]) != self {
 			continue
 		}

@@ -35,8 +35,7 @@ func recordBatches(t *testing.T, pauses ...time.Duration) (at []time.Duration, c
 		time.Sleep(pause)
 		queue <- i
 	}
-	time.Sleep(time.Second)
-	synctest.Wait()
+	synctest.Sleep(time.Second)
 	return at, counts
 }
 

@@ -39,7 +39,7 @@ func (l *Log) Begin(ref Ref, isIdempotent, holdsInput bool) error {
 		return ErrEnded
 	}
 	if err := l.Sync(); err != nil {
-		l.Withdraw(ref)
+		l.UndoBegin(ref)
 		return fmt.Errorf("cannot record the start: %w", err)
 	}
 	return nil
@@ -58,8 +58,8 @@ func (l *Log) checkRoom(ref Ref) error {
 	return l.file.takeRation(ref.Key)
 }
 
-// Withdraw lets a job wait again, because its program has not started.
-func (l *Log) Withdraw(ref Ref) {
+// UndoBegin lets a job wait again, because its program has not started.
+func (l *Log) UndoBegin(ref Ref) {
 	l.changeJob(ref, func(job *Job) {
 		if job.State != Begun {
 			return
@@ -111,8 +111,8 @@ func (l *Log) End(ref Ref, result Result) {
 	})
 }
 
-// Drop records that a waiting job will never start.
-func (l *Log) Drop(ref Ref, state State, refusal Refusal, reason string) {
+// EndWaiting records that a waiting job will never start.
+func (l *Log) EndWaiting(ref Ref, state State, refusal Refusal, reason string) {
 	l.changeJob(ref, func(job *Job) {
 		if job.State.IsWaiting() {
 			job.deny(state)

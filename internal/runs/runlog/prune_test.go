@@ -11,7 +11,7 @@ import (
 // refuseEvents lets the job "app" drop count events, and prunes as the runner does.
 func refuseEvents(l *Log, first, count int) {
 	for i := range count {
-		l.Drop(deliverTo(l, newEvent(first+i), "app")[0], Dropped, RefusedSigner, "")
+		l.EndWaiting(deliverTo(l, newEvent(first+i), "app")[0], Dropped, RefusedSigner, "")
 		l.Prune()
 	}
 }
@@ -75,7 +75,7 @@ func TestPrunedRunDoesNotBecomeAMissedEvent(t *testing.T) {
 		l = openLog(t, folder)
 		checkStates(t, l, done)
 		for want, d := range map[State]Delivery{Unknown: done, Expired: missed} {
-			l.Deny(d, []Candidate{{Name: "app"}}, Expired, "")
+			l.EndUndelivered(d, []Candidate{{Name: "app"}}, Expired, "")
 			checkStates(t, l, d, want)
 		}
 	})
@@ -99,7 +99,7 @@ func TestEventsWithoutAJobDisplaceNoResult(t *testing.T) {
 	l := startLog(t, t.TempDir())
 	refuseEvents(l, 0, 1)
 	for i := range 3 * MaxEnded {
-		l.Pass(newEvent(1+i).ID, outcome.Targets{})
+		l.RecordNoJob(newEvent(1+i).ID, outcome.Targets{})
 		l.Prune()
 	}
 	checkStates(t, l, newEvent(0), Dropped)

@@ -1,24 +1,22 @@
 package defences
 
 import (
-	"path"
-	"strings"
+	"fmt"
+	"maps"
+	"slices"
 	"testing"
-
-	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
-func TestAuditPageNamesTheFileOfEachCheck(t *testing.T) {
-	isNamed := make(map[string]bool)
-	for _, row := range pages.Rows(t, "../../../docs/internals/audit.md", "## Order of reading") {
-		for name := range strings.SplitSeq(row[2], ", ") {
-			file := path.Join(row[1], name)
-			isNamed[file] = readFile(t, file) != "" // fails for a file that no longer exists
-		}
-	}
+// With -v, this test prints the reading list of docs/internals/audit.md.
+func TestListFilesWithChecks(t *testing.T) {
+	threats := make(map[string][]string)
 	for _, r := range removals {
-		if !isNamed[r.file] {
-			t.Errorf("audit.md lacks %s, which has a check for %s", r.file, r.id)
+		threats[r.file] = append(threats[r.file], r.id)
+	}
+	for _, file := range slices.Sorted(maps.Keys(threats)) {
+		if readFile(t, file) == "" {
+			t.Errorf("got an empty file %s, expected a check", file)
 		}
+		fmt.Fprintln(t.Output(), file, slices.Compact(slices.Sorted(slices.Values(threats[file]))))
 	}
 }

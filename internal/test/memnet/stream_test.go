@@ -253,8 +253,7 @@ func TestWriteToAClosedEndIsAnsweredByAReset(t *testing.T) {
 		n.SetDelay(time.Second, time.Second)
 		b.Close()
 		mustWrite(t, a, "nobody reads this")
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		wantError(t, "write after the reset", writeError(a), syscall.EPIPE)
 		if err := readError(a); err != io.EOF {
 			t.Errorf("read: got %v, want io.EOF: the end came before the reset", err)

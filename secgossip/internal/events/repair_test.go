@@ -43,8 +43,7 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 		b.tasks.Go(b.repairLoop)
 		within := func(d time.Duration) int32 {
 			before := sent.count.Load()
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			return sent.count.Load() - before
 		}
 		time.Sleep(quietAfter + quietInterval/2)

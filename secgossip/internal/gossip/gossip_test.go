@@ -119,8 +119,7 @@ func TestNewItemsGoAtOnceAndInOrderOfTheQueues(t *testing.T) {
 		if !slices.Equal(got, []wire.PacketType{wire.PacketQueries, wire.PacketEvents}) {
 			t.Errorf("sent %v, want the query before the event", got)
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if events.Len()+queries.Len() > 0 {
 			t.Error("items are sent without end")
 		}
@@ -137,8 +136,7 @@ func TestItemsBeyondOneRoundDoNotWaitForTheInterval(t *testing.T) {
 			events.Spread(make([]byte, wire.MaxPayload/2)) // one item per packet
 		}
 		go s.Run(ctx, n, n)
-		time.Sleep(burstThreshold * BurstPause)
-		synctest.Wait()
+		synctest.Sleep(burstThreshold * BurstPause)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if got := n.eventCounts["web-0"]; got < burstThreshold {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -76,8 +75,7 @@ func TestOneMemberHoldsFewPayloadSlots(t *testing.T) {
 		if _, err := a.Pull(t.Context(), b.peer, digest, len(payload)); !errors.As(err, &refusal) || refusal.Code != wire.RefusedBusy {
 			t.Errorf("one more: got %v, want a refusal", err)
 		}
-		time.Sleep(payloadTimeout)
-		synctest.Wait()
+		synctest.Sleep(payloadTimeout)
 		if _, err := a.Pull(t.Context(), b.peer, digest, len(payload)); err != nil {
 			t.Errorf("when the silent ones are cut off: %v", err)
 		}

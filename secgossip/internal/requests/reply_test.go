@@ -6,7 +6,6 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -57,8 +56,7 @@ func TestOneMemberHoldsFewReplySlots(t *testing.T) {
 		if err := a.SendReply(t.Context(), b.peer, []byte("x")); !errors.Is(err, ErrNotTaken) {
 			t.Errorf("one more: got %v, want ErrNotTaken", err)
 		}
-		time.Sleep(frameTimeout)
-		synctest.Wait()
+		synctest.Sleep(frameTimeout)
 		if err := a.SendReply(t.Context(), b.peer, []byte("x")); err != nil {
 			t.Errorf("when the silent ones are cut off: %v", err)
 		}

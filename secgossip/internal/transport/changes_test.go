@@ -34,8 +34,7 @@ func TestRevokedPeerIsCutOffWithinAMinute(t *testing.T) {
 		if _, err := b.Sync(t.Context(), a.address()); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("b dials a: got %v, want ErrRevoked", err)
 		}
-		time.Sleep(credentialCheckInterval)
-		synctest.Wait()
+		synctest.Sleep(credentialCheckInterval)
 		if got := b.countStreams(); got != 0 {
 			t.Errorf("%d streams with a are still open", got)
 		}
@@ -47,8 +46,7 @@ func TestRevokedPeerIsCutOffWithinAMinute(t *testing.T) {
 		}
 
 		b.config.Trust.SetRevoked(nil)
-		time.Sleep(credentialCheckInterval)
-		synctest.Wait()
+		synctest.Sleep(credentialCheckInterval)
 		a.gossip(b, ackOf(4))
 		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived after it was taken back, want 1", got)
@@ -136,8 +134,7 @@ func TestExpiredNodeIsAcceptedAgainAfterARenewal(t *testing.T) {
 		a.start().addPeers(b)
 		b.addPeers(a)
 		a.gossip(b, ackOf(1))
-		time.Sleep(pki.MinLife + pki.Tolerance + credentialCheckInterval)
-		synctest.Wait()
+		synctest.Sleep(pki.MinLife + pki.Tolerance + credentialCheckInterval)
 		a.gossip(b, ackOf(2))
 		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want the one from before the end", got)

@@ -199,8 +199,7 @@ func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 		if dropped := moved("packets_dropped"); dropped < packets-200 || dropped > packets {
 			t.Errorf("%d packets were dropped", dropped)
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		q := &a.sessions.get("b").fallback
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -347,8 +346,7 @@ func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 		if _, err := honest.Sync(t.Context(), v.address()); err != nil {
 			t.Errorf("a member cannot sync: %v", err)
 		}
-		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
-		synctest.Wait()
+		synctest.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		if got := v.countStreams(); got != 0 {
 			t.Errorf("%d fallback connections are still open after a silence", got)
 		}
@@ -467,8 +465,7 @@ func TestChallengesToADeadPeerStop(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		record := c.recordDatagrams()
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if len(*record) != 0 {
 			t.Errorf("%d datagrams an hour to a node that is gone", len(*record))
 		}
@@ -629,8 +626,7 @@ func TestIdleFallbackIsClosed(t *testing.T) {
 		if got := open(); got != "1 1" {
 			t.Fatalf("%s streams are open, want one at each", got)
 		}
-		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
-		synctest.Wait()
+		synctest.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		if got := open(); got != "0 0" {
 			t.Errorf("%s streams are open after a minute of silence", got)
 		}

@@ -32,8 +32,7 @@ func TestRejectedTrafficIsLoggedOnceAMinute(t *testing.T) {
 			if got := strings.Count(b.log.String(), "\n"); got != minute-1 {
 				t.Errorf("minute %d: %d lines before it is over", minute, got)
 			}
-			time.Sleep(summaryInterval)
-			synctest.Wait()
+			synctest.Sleep(summaryInterval)
 			lines := strings.Split(strings.TrimSpace(b.log.String()), "\n")
 			if len(lines) != minute {
 				t.Fatalf("minute %d: %d lines:\n%s", minute, len(lines), b.log.String())
@@ -44,8 +43,7 @@ func TestRejectedTrafficIsLoggedOnceAMinute(t *testing.T) {
 			}
 		}
 		before := b.log.String()
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if got := b.log.String(); got != before {
 			t.Errorf("when nobody comes: %s", got[len(before):])
 		}
@@ -62,8 +60,7 @@ func TestSummaryIncludesOtherListeners(t *testing.T) {
 		b.start()
 		time.Sleep(time.Hour)
 		dropped.Store(3) // a new listener starts with lower counts
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		if got := b.log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "rpc_strangers_dropped=7") {
 			t.Errorf("got %s", got)
 		}

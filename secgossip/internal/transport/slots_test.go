@@ -78,8 +78,7 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			if _, err := d.Sync(t.Context(), b.address()); err != nil {
 				t.Errorf("%s: a member from elsewhere: %v", source, err)
 			}
-			time.Sleep(preambleTimeout)
-			synctest.Wait()
+			synctest.Sleep(preambleTimeout)
 			if got := conns.countOpen(t); got != 0 {
 				t.Errorf("%s: %d are open after %v", source, got, preambleTimeout)
 			}

@@ -30,7 +30,8 @@ func usageOf(pid int) (u usage, err error) {
 		return u, err
 	}
 	// Skip the program name, which is in parentheses and may contain any character.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	_, rest, _ := strings.CutLast(string(stat), ")")
+	fields := strings.Fields(rest)
 	const user, system, pages = 11, 12, 21 // field indexes in proc_pid_stat(5), after the first two fields
 	var ticks, resident int64
 	for _, i := range []int{user, system} {

@@ -2,6 +2,7 @@ package evictcmd
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -77,7 +78,7 @@ func (c *recoveryCommand) parseTheft(cmd *cobra.Command, args []string) (theft h
 	if c.sinceFlag == "" {
 		return theft, nil
 	}
-	if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, theft.TypedAt); err != nil {
+	if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, theft.TypedAt, os.Getenv("TZ")); err != nil {
 		return theft, fmt.Errorf("%w: --since %w", session.ErrUsage, err)
 	}
 	_, err = scalar.ParseAge(c.sinceFlag)

@@ -54,6 +54,7 @@ export function eventView(view, id) {
     ),
     Boolean(doubt) && h('section.card', note(doubt)),
     !doubt && !hosts && !runs?.length && h('section.card', empty('No host has a record of this event.')),
+    node && card('output', ['Output on ', hostLink(node)], null, runList(view, node, {id, name: name ?? ''})),
     hosts &&
       card(
         'hosts',
@@ -63,6 +64,5 @@ export function eventView(view, id) {
         event.may_be_step && note(stepNote),
       ),
     runs?.length > 0 && card('labeled job-runs', 'Runs', null, runTable(runs)),
-    node && card('output', ['Output on ', hostLink(node)], null, runList(view, node, {id, name: name ?? ''})),
   ];
 }
