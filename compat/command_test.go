@@ -20,8 +20,7 @@ func (c *cluster) testCommand(t *testing.T) {
 		command := exec.CommandContext(t.Context(), program, args...)
 		command.Env = append(os.Environ(), "SECGOSSIP_HOME="+c.PathOf("web-1"), "SERF_RPC_ADDR="+rpc)
 		out, err := command.Output()
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			code = exit.ExitCode()
 		} else {
 			check(t, err)

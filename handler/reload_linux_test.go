@@ -265,7 +265,7 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 
 func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 	parse := func(texts string) (specs []Spec) {
-		for _, text := range strings.Fields(texts) {
+		for text := range strings.FieldsSeq(texts) {
 			name, text, named := strings.Cut(text, "@")
 			if !named {
 				name, text = "", name

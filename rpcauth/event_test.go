@@ -286,7 +286,7 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 	ms := uint64(start.UnixMilli())
 	token := c.token(t, "ops", "admin")
 	good := func() eventBody {
-		return eventBody{requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token}}
+		return eventBody{ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token}
 	}
 	verify := func(payload []byte) error {
 		_, err := v.VerifyEvent(must(cose.Sign(testKey("ops"), cose.Context(eventLabel, c.trust.Cluster()), payload)), start)

@@ -244,8 +244,8 @@ func TestSignedQueriesOutsideTheProfileAreRefused(t *testing.T) {
 	token := c.token(t, "ops", "admin")
 	good := func() queryBody {
 		return queryBody{
-			requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token},
-			Timeout:     1000, Origin: "n",
+			ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token,
+			Timeout: 1000, Origin: "n",
 		}
 	}
 	verify := func(b queryBody) error {

@@ -45,7 +45,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 		},
 		func(b *eventBody) { b.Digest, b.Size = digest[:], uint64(len(large)) },
 	} {
-		body := eventBody{requestBody: requestBody{ID: id, Name: "deploy", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 300_000, Token: token}, Coalesce: true}
+		body := eventBody{ID: id, Name: "deploy", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 300_000, Token: token, Coalesce: true}
 		change(&body)
 		raw := must(eventKind.signRequest(key, c.trust.Cluster(), &body))
 		var want strings.Builder

@@ -128,7 +128,7 @@ func findNetworkProcesses(d *daemon) (all []int) {
 	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", own)) // the daemon may have ended
 	for _, task := range tasks {
 		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/children", own, task.Name()))
-		for _, child := range strings.Fields(string(children)) {
+		for child := range strings.FieldsSeq(string(children)) {
 			args, _ := os.ReadFile("/proc/" + child + "/cmdline")
 			if pid, err := strconv.Atoi(child); err == nil && strings.HasPrefix(string(args), "secgossip-network\x00") {
 				all = append(all, pid)

@@ -214,8 +214,7 @@ func cmdUntil(ts *testscript.TestScript, args []string) {
 func runForExitCode(ts *testscript.TestScript, args []string) string {
 	code := 0
 	err := ts.Exec("secgossip", args...)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code = exit.ExitCode()
 	} else {
 		ts.Check(err)

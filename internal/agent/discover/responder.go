@@ -108,7 +108,7 @@ func answerQuery(zone mdns.Zone, packet []byte) []byte {
 	if query.Unpack(packet) != nil || query.Response || query.Opcode != dns.OpcodeQuery || query.Rcode != 0 {
 		return nil
 	}
-	answer := dns.Msg{MsgHdr: dns.MsgHdr{Id: query.Id, Response: true, Authoritative: true}, Compress: true}
+	answer := dns.Msg{Id: query.Id, Response: true, Authoritative: true, Compress: true}
 	for _, question := range query.Question {
 		for _, record := range zone.Records(question) {
 			isSame := func(other dns.RR) bool { return dns.IsDuplicate(record, other) }

@@ -78,7 +78,7 @@ func FuzzImportRecordsInEachState(f *testing.F) {
 }
 
 func checkUnknownNodeIsUnverified(t *testing.T, imported *MemberRecords, now time.Time) {
-	_, _ = imported.PlanRecovery(Theft{Theft: secgossip.Theft{Name: "web-1", Since: now}}, now) // must not panic
+	_, _ = imported.PlanRecovery(Theft{Name: "web-1", Since: now}, now) // must not panic
 	lines, _ := imported.DescribeRevocation(secgossip.RevocationRequest{Verb: "evict", Name: "web-9"}, now)
 	for _, line := range lines {
 		if line.IsVerified && line.Key != [32]byte{} {

@@ -55,7 +55,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 			return strings.HasPrefix(source.String(), "10.")
 		})
 		var there []*Conn
-		for _, who := range strings.Fields(test.held) {
+		for who := range strings.FieldsSeq(test.held) {
 			c, victim := p.allocate(&fakeConn{source: strings.TrimSuffix(who, "H")})
 			if victim != nil {
 				t.Fatalf("%s: the scene cannot be set", claim)

@@ -60,7 +60,7 @@ func TestNumberFromAWrongClockBlocksNothing(t *testing.T) {
 func TestTrackerForgetsTheOldestNames(t *testing.T) {
 	var tracker Tracker
 	for i := range maxNames + 10 {
-		tracker.Restore([]Record{{Value: Value{Name: fmt.Sprint(i), ID: "id", Number: uint64(i + 1)}}})
+		tracker.Restore([]Record{{Name: fmt.Sprint(i), ID: "id", Number: uint64(i + 1)}})
 	}
 	if got := len(tracker.Records()); got != maxNames || tracker.Progress("0").ID != "" {
 		t.Errorf("got %d names and %+v, want %d without the oldest", got, tracker.Progress("0"), maxNames)

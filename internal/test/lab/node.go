@@ -127,7 +127,7 @@ func (n *Node) NetworkPID() int {
 	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID()))
 	for _, task := range tasks {
 		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/children", n.PID(), task.Name()))
-		for _, child := range strings.Fields(string(children)) {
+		for child := range strings.FieldsSeq(string(children)) {
 			argv, _ := os.ReadFile("/proc/" + child + "/cmdline")
 			if pid, err := strconv.Atoi(child); err == nil && strings.HasPrefix(string(argv), "secgossip-network\x00") {
 				return pid

@@ -105,7 +105,7 @@ func TestNewRemovalsReplaceTheOldest(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for i := range wire.MaxRecords {
 			name := fmt.Sprint("n", i)
-			l.removals.byNode[name] = signedRemoval{Removal: Removal{Node: name}, expiresAt: time.Now().Add(time.Hour + time.Duration(i)*time.Second)}
+			l.removals.byNode[name] = signedRemoval{Node: name, expiresAt: time.Now().Add(time.Hour + time.Duration(i)*time.Second)}
 		}
 		l.notifyLeave("d")
 		if err := l.LearnRemoval(l.removal(1, "d", 1, false)); err != nil {

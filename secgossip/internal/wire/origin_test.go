@@ -13,7 +13,7 @@ func TestOriginSignatureIsBoundToEventOriginAndCluster(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	public := [32]byte(key.Public().(ed25519.PublicKey))
 	cluster := [32]byte{1}
-	position := OriginSequence{Origin: Origin{Node: OriginHint(public), RunID: 7}, Sequence: 3}
+	position := OriginSequence{Node: OriginHint(public), RunID: 7, Sequence: 3}
 	raw := must(t)(SignOrigin(key, cluster, position, []byte("event")))
 	verify := func(raw []byte, cluster [32]byte) error {
 		m, err := ParseOriginEvent(raw)

@@ -69,7 +69,7 @@ func parseSummary(raw []byte, limit int) (Summary, error) {
 	t := Summary{FirstOrigin: [8]byte(raw[:8]), LastOrigin: [8]byte(raw[8:16])}
 	for rest := raw[16:]; len(rest) > 0; rest = rest[SummaryEntrySize:] {
 		t.Entries = append(t.Entries, SummaryEntry{
-			Origin:       Origin{Node: [8]byte(rest[:8]), RunID: binary.BigEndian.Uint32(rest[8:])},
+			Node: [8]byte(rest[:8]), RunID: binary.BigEndian.Uint32(rest[8:]),
 			NextSequence: binary.BigEndian.Uint32(rest[12:]),
 			Bitmap:       binary.BigEndian.Uint64(rest[16:]),
 		})

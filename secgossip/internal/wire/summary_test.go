@@ -10,9 +10,9 @@ func testSummary() Summary {
 	return Summary{
 		FirstOrigin: [8]byte{1}, LastOrigin: [8]byte{9},
 		Entries: []SummaryEntry{
-			{Origin: Origin{Node: [8]byte{1}, RunID: 5}, NextSequence: 1},
-			{Origin: Origin{Node: [8]byte{1}, RunID: 6}, NextSequence: 9, Bitmap: 0b1010},
-			{Origin: Origin{Node: [8]byte{9}, RunID: 1}, NextSequence: 1<<32 - 1, Bitmap: 1 << 63},
+			{Node: [8]byte{1}, RunID: 5, NextSequence: 1},
+			{Node: [8]byte{1}, RunID: 6, NextSequence: 9, Bitmap: 0b1010},
+			{Node: [8]byte{9}, RunID: 1, NextSequence: 1<<32 - 1, Bitmap: 1 << 63},
 		},
 	}
 }
@@ -61,7 +61,7 @@ func TestFullSummaryHasItsOwnLimit(t *testing.T) {
 	if _, err := ParseFullSummary(append(raw, make([]byte, SummaryEntrySize)...)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("an entry more: got %v, want ErrTooLarge", err)
 	}
-	whole.Entries = append(whole.Entries, SummaryEntry{Origin: Origin{Node: whole.LastOrigin}, NextSequence: 1})
+	whole.Entries = append(whole.Entries, SummaryEntry{Node: whole.LastOrigin, NextSequence: 1})
 	if _, err := whole.AppendFull(nil); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("appending an entry more: got %v, want ErrTooLarge", err)
 	}

@@ -12,7 +12,7 @@ func TestPrivateAddressIsReturnedOnlyIfAllArePrivate(t *testing.T) {
 		"10.0.0.5:1 203.0.113.7:1": "invalid IP", "127.0.0.1:1": "invalid IP", "": "invalid IP",
 	} {
 		var all []netip.AddrPort
-		for _, text := range strings.Fields(addresses) {
+		for text := range strings.FieldsSeq(addresses) {
 			all = append(all, netip.MustParseAddrPort(text))
 		}
 		if got := firstIfAllPrivate(all).String(); got != want {
