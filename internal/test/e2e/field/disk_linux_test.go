@@ -22,7 +22,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	f.must(os.MkdirAll(node, 0o700))
 	f.must(os.Rename(node, node+".full"))
 	f.must(os.Mkdir(node, 0o700))
-	if err := syscall.Mount("none", node, "tmpfs", 0, "size=64k,mode=0700"); err != nil {
+	if err := syscall.Mount("none", node, "tmpfs", 0, "size=4m,mode=0700"); err != nil {
 		missing.SkipPrivilegedf(f.T, "mounting a tmpfs: %v", err)
 	}
 	f.Cleanup(func() { f.check(syscall.Unmount(node, 0)) })
@@ -35,7 +35,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	filler := filepath.Join(node, "filler")
 	fill = func() {
 		f.Helper()
-		content := make([]byte, 1<<20)
+		content := make([]byte, 5<<20)
 		f.await(lab.Patience, func(context.Context) error {
 			if err := os.WriteFile(filler, content, 0o600); !errors.Is(err, syscall.ENOSPC) {
 				return fmt.Errorf("filling the disk of %s: got %w, want it full", name, err)

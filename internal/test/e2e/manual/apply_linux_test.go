@@ -42,7 +42,7 @@ func TestApplyGivesEachHostAllFilesOrNone(t *testing.T) {
 	web1, web3, laptop := h["web-1"], h["web-3"], h["laptop"]
 	web1.Write("etc/secgossip/handlers/greet", "#!/bin/sh\necho by hand\n", 0o755)
 	h.onLaptop(0, applyToBoth+" --dry-run", "7: changed: handlers/greet", "33: new: handlers/greet")
-	h.onLaptop(0, applyToBoth, "7: copies of replaced files: /etc/secgossip/applied/", "33: applied")
+	h.onLaptop(0, applyToBoth, "7: copies of previous files: /etc/secgossip/applied/", "33: applied")
 	web1.MustRun("grep", "-r", "by hand", "/etc/secgossip/applied")
 	if got := web3.MustRun("stat", "-c", "%a %u %g", "/etc/secgossip/handlers/greet"); got != "755 0 0" {
 		t.Errorf("got the mode and owner %s, want 755 0 0", got)

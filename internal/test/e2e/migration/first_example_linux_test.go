@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// A handler for Serf appends to a file. Its user copies the fixes from the log of `serf agent`, and reads no manual.
-func TestPastedFixesLetAHandlerWriteItsFile(t *testing.T) {
+// A handler for Serf appends to a file. Its user copies the fix from the log of `serf agent`, and reads no manual.
+func TestPastedFixLetsAHandlerWriteItsFile(t *testing.T) {
 	h := newHost(t)
 	h.write("handler.sh", "#!/bin/sh\ncat >> OUT/mem.txt\n")
 	h.must(h.Start(t.Context(), h.node)) // chooses the ports
@@ -54,7 +54,5 @@ func TestPastedFixesLetAHandlerWriteItsFile(t *testing.T) {
 		return awaitMatch(path, pattern)
 	}
 	flag := runAndAwait("", log, `--handler-writable=[^ ;]+`)
-	command := runAndAwait(flag, log, "install [^`]+")
-	h.must(exec.Command("/bin/sh", "-c", command).Run())
 	runAndAwait(flag, h.text("OUT/mem.txt"), "xcxx")
 }
