@@ -28,53 +28,6 @@ type measurement struct {
 // errBusy is returned if an agent refuses an event because of overload.
 var errBusy = errors.New("busy")
 
-// awaitPayload waits for one payload, and skips late payloads of earlier events.
-func awaitPayload(ctx context.Context, events <-chan string, payload string) error {
-	deadline := time.After(30 * time.Second)
-	for {
-		select {
-		case got, ok := <-events:
-			if !ok {
-				return errors.New("the stream ended")
-			}
-			if got == payload {
-				return nil
-			}
-		case <-deadline:
-			return errors.New("it has not come within 30 s")
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// lossTimeout is the time without new events after which missing events count as lost. It exceeds Serf's
-// push/pull interval.
-const lossTimeout = 35 * time.Second
-
-// countMissing returns the number of fired events that did not arrive, and the number of duplicates.
-func countMissing(ctx context.Context, events <-chan string, fired map[string]bool) (lost, doubled int, err error) {
-	heard := make(map[string]bool)
-	for len(heard) < len(fired) {
-		select {
-		case payload, ok := <-events:
-			switch {
-			case !ok:
-				return 0, 0, errors.New("the stream ended")
-			case heard[payload]:
-				doubled++
-			case fired[payload]:
-				heard[payload] = true
-			}
-		case <-time.After(lossTimeout):
-			return len(fired) - len(heard), doubled, nil
-		case <-ctx.Done():
-			return 0, 0, ctx.Err()
-		}
-	}
-	return 0, doubled, nil
-}
-
 func listenAll(ctx context.Context, s system) (streams []<-chan string, err error) {
 	for agent := range s.size() {
 		events, err := s.listen(ctx, agent)

@@ -27,7 +27,7 @@ var (
 	fileExists, isEmpty                       = fixture.PathExists, fixture.CheckDirEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
 	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
-	countProcesses, killRunning               = fixture.CountRunning, fixture.KillRunning
+	countProcesses                            = fixture.CountRunning
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {

@@ -36,7 +36,7 @@ function jobRow(job) {
     'li',
     {key: job.name},
     icon(job.state),
-    h('p.what', jobLink(job.name), job.undone && badge('not run', 'Has undone events')),
+    h('p.what', jobLink(job.name), job.undone && badge('not run', 'Events were left undone')),
     h('p.when', runs.length > 0 && age(runs[0].time)),
     h('p.result', sentence(job.result || 'no runs')),
     h(
@@ -66,7 +66,7 @@ const runResult = run =>
     'span.state',
     badge(run.result),
     run.reason && h('span.soft', run.reason),
-    run.undone && h('span.warn', {title: 'No later run has done the work of this event'}, 'undone'),
+    run.undone && h('span.warn', {title: 'No later run has done the work of this event'}, 'left undone'),
   );
 
 // runTable shows one row for each run.
@@ -92,7 +92,7 @@ export const runTable = runs =>
 export function runsCard(view, title, parameters) {
   const answer = read(view, 'job-runs', parameters, hasOpenRun);
   const found = search(answer.data?.runs ?? [], run =>
-    [run.node, run.job, run.by, run.argument, run.text, run.undone && 'undone'].filter(Boolean).join(' '),
+    [run.node, run.job, run.by, run.argument, run.text, run.undone && 'left undone'].filter(Boolean).join(' '),
   );
   return card(
     'labeled job-runs',
