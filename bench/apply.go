@@ -26,6 +26,7 @@ var applyCommands = []struct{ name, program, line string }{
 		parallel-ssh -h hosts -x "-F config" secgossip reload`},
 	{"Ansible", "ansible", `export ANSIBLE_HOME=$PWD/ansible ANSIBLE_FORKS=20 ANSIBLE_REMOTE_TEMP=$PWD/ansible LC_ALL=C.UTF-8
 		export ANSIBLE_SSH_ARGS="-F config -o ControlMaster=auto -o ControlPersist=5s"
+		export ANSIBLE_SSH_CONTROL_PATH_DIR=$PWD/control-$$ # no connection of an earlier run
 		ansible all -i hosts -m copy -a "src=site/all/handlers/greet dest=$PWD/copy" &&
 		ansible all -i hosts -m raw -a "secgossip reload"`},
 }

@@ -142,6 +142,7 @@ func (h *sshHosts) startServer(options []string) (port int, err error) {
 	for _, option := range append(options,
 		"ListenAddress "+probe.Addr().String(), "AuthorizedKeysFile "+h.path("user.pub"),
 		"StrictModes no", "PidFile none", "UsePAM no", "PasswordAuthentication no", "DisableForwarding yes",
+		"Subsystem sftp internal-sftp",
 	) {
 		args = append(args, "-o", option)
 	}

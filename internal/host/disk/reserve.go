@@ -23,8 +23,8 @@ func Reserve(file *os.File, size, used, spare int64) (int64, error) {
 	return end, nil
 }
 
-// Erase replaces length bytes at offset with zeros, and syncs the file. If it cannot overwrite them, it cuts the file at
-// offset, and returns false. If that fails too, the bytes may reappear.
+// Erase replaces length bytes at offset with zeros, and syncs the file. If it cannot overwrite them, it cuts the file
+// at offset, and returns false. If that fails too, the bytes may reappear.
 func Erase(file *os.File, offset int64, length int) (hasKeptSize bool) {
 	info, err := file.Stat()
 	if err == nil { // a failed write may have ended early

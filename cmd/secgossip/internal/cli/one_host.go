@@ -23,7 +23,8 @@ func (e *Env) AnnounceHost(s *session.Session, action string) {
 	e.Warn("{} {} at {}", action, node, term.SafeText(agent.Addr))
 }
 
-// AnnounceShownHost is like AnnounceHost for a command that only reads. It prints nothing if the user has named the host.
+// AnnounceShownHost is like AnnounceHost for a command that only reads. It prints nothing if the user has named the
+// host.
 func (e *Env) AnnounceShownHost(s *session.Session) {
 	if !isOneAgent(e.RPCAddr) {
 		e.AnnounceHost(s, "showing")
