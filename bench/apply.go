@@ -49,7 +49,8 @@ func compareApply(ctx context.Context, bin string) (err error) {
 	hosts, err := startSSHHosts(ctx, sshSetup{
 		count: applyHosts, user: "root", route: link.route,
 		environment: func(host int) string {
-			return fmt.Sprintf("SECGOSSIP_HOME=%s PATH=%s:/usr/bin:/bin", s.PathOf(s.nodes[host].Name), filepath.Dir(bin))
+			return fmt.Sprintf("SECGOSSIP_HOME=%s PATH=%s:/usr/bin:/bin", s.PathOf(s.nodes[host].Name),
+				filepath.Dir(bin))
 		},
 	})
 	if err != nil {
@@ -74,7 +75,8 @@ func compareApply(ctx context.Context, bin string) (err error) {
 				return fmt.Errorf("%s: %w", c.name, err)
 			}
 		}
-		result.addRow(c.name, fmt.Sprintf("%.1f s", took[0].Seconds()), fmt.Sprint(int((took[1]-took[0])/applyRoundTrip)))
+		result.addRow(c.name, fmt.Sprintf("%.1f s", took[0].Seconds()),
+			fmt.Sprint(int((took[1]-took[0])/applyRoundTrip)))
 	}
 	result.print(os.Stdout)
 	return nil

@@ -90,7 +90,8 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 		if !matchesFilters(s.filters, e) {
 			continue
 		}
-		if s.hasHistory && (len(changes) > 0 || e.Kind == handler.KindMemberJoin || e.Kind == handler.KindMemberFailed) {
+		isJoinOrFailure := e.Kind == handler.KindMemberJoin || e.Kind == handler.KindMemberFailed
+		if s.hasHistory && (len(changes) > 0 || isJoinOrFailure) {
 			for _, change := range changes { // the stream continues the history
 				s.enqueueRecord(sizedRecord{change, proto.Size(change)})
 			}

@@ -93,8 +93,8 @@ func programOf(command syntax.Command) string {
 	return ""
 }
 
-// listOptions returns the long names of the options that a `set` command turns on or off. Of the short options, it only
-// includes -e.
+// listOptions returns the long names of the options that a `set` command turns on or off. The only short option in
+// the result is -e.
 func listOptions(command syntax.Command) (names []string) {
 	if programOf(command) != "set" {
 		return nil

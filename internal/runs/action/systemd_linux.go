@@ -78,7 +78,8 @@ func listUnitsFailedBefore(begin time.Time) (units []string, _ error) {
 	}
 	limit := time.Duration(now.Nano()) - time.Since(begin)
 	for i, text := range strings.Fields(times) {
-		if micros, err := strconv.ParseInt(text, 10, 64); err == nil && i < len(failed) && micros < limit.Microseconds() {
+		micros, err := strconv.ParseInt(text, 10, 64)
+		if err == nil && i < len(failed) && micros < limit.Microseconds() {
 			units = append(units, failed[i])
 		}
 	}
