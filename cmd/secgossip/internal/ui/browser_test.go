@@ -170,7 +170,9 @@ func rolloutView(clusterName string, hosts int, isRolledBack bool) View {
 	if !isRolledBack {
 		value.Hosts[0], value.Hosts[1] = HostState{Node: "web-2", State: "failed", Runs: "unknown"}, value.Hosts[0]
 		value.State, value.Result = "failed", "failed on web-2"
-		view.Problems = []Problem{{What: "web-2: handler 0 failed", Next: "run `get`", Nodes: []string{"web-2"}}}
+		view.Problems = []Problem{
+			{What: "web-2: value deploy is not completed", Next: "run `get`", Nodes: []string{"web-2"}},
+		}
 	}
 	PlaceHosts(view.Hosts)
 	view.Values = []Value{value}
@@ -247,7 +249,7 @@ func showNoStepInGreen(c *console) {
 func followFailureAndRollback(c *console) {
 	c.load(rolloutView("shop", 3, false), 1280)
 	c.Await("!location.href.includes('key')")
-	c.awaitText(".health", "web-2: handler 0 failed")
+	c.awaitText(".health", "web-2: value deploy is not completed")
 	c.Await("document.querySelector('h3 a').offsetHeight < 32") // the name has one line
 	c.awaitText(".releases", "Failed on web-2.")
 	c.Await("!document.body.textContent.includes('level=WARN')")
