@@ -45,7 +45,7 @@ func compareApply(ctx context.Context, bin string) (err error) {
 		return err
 	}
 	s, link := agents.(*secgossip), new(farLink)
-	defer link.close()
+	defer link.closeListeners()
 	hosts, err := startSSHHosts(ctx, sshSetup{
 		count: applyHosts, user: "root", route: link.route,
 		environment: func(host int) string {

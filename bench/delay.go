@@ -69,7 +69,7 @@ func copyLate(to, from net.Conn, delay time.Duration) {
 	}
 }
 
-func (l *farLink) close() {
+func (l *farLink) closeListeners() {
 	for _, listener := range l.listeners {
 		listener.Close()
 	}

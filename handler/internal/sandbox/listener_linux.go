@@ -45,8 +45,8 @@ func continueCall() *answer { return &answer{flags: unix.SECCOMP_USER_NOTIF_FLAG
 
 func failCall(errno unix.Errno) *answer { return &answer{errno: -int32(errno)} }
 
-// serve answers calls until stop is called.
-func (l *listener) serve() {
+// answerCalls answers calls until stopAnswering is called.
+func (l *listener) answerCalls() {
 	defer l.file.Close()
 	defer l.releaseSockets(0)
 	for c, ok := l.receive(); ok; c, ok = l.receive() {
@@ -57,8 +57,8 @@ func (l *listener) serve() {
 	}
 }
 
-// stop closes the listener. l may be nil.
-func (l *listener) stop() {
+// stopAnswering closes the listener. l may be nil.
+func (l *listener) stopAnswering() {
 	if l != nil {
 		l.file.Close()
 	}
