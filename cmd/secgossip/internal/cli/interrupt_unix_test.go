@@ -29,7 +29,8 @@ func TestCaughtSignalEndsTheProcessAfterTheCleanup(t *testing.T) {
 		want any
 	}{
 		{"change", untilSignal, syscall.SIGINT, syscall.SIGINT},
-		{"change", untilSignal, syscall.SIGTERM, nil},
+		{"change", untilSignal, syscall.SIGTERM, syscall.SIGTERM},
+		{"change", untilSignal, syscall.SIGQUIT, nil},
 		{"stream", untilInterrupted, syscall.SIGINT, syscall.SIGINT},
 		{"stream", untilInterrupted, syscall.SIGTERM, nil},
 		{"wait", interruptibly, syscall.SIGINT, syscall.SIGINT},
