@@ -13,7 +13,7 @@ import (
 
 func TestManualListsTheSettingsOfTheAgent(t *testing.T) {
 	const page, heading = "../../../docs/reference/configuration.md", "## Settings"
-	keys := new(Settings).keys()
+	keys := slices.DeleteFunc(new(Settings).keys(), func(k key) bool { return k.name == RetiredKey })
 	pages.Compare(t, "settings", pages.FirstColumn(t, page, heading), namesOf(keys))
 	for _, row := range pages.Rows(t, page, heading) {
 		i := slices.IndexFunc(keys, func(k key) bool { return k.name == row[0] })
