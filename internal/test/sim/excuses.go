@@ -13,7 +13,7 @@ const (
 	notJoinedYet   excuse = "troubleshooting.md: A host that has never joined tries again after `retry-interval`."
 	certExpired    excuse = "troubleshooting.md: A host with an expired certificate asks for a new one every minute."
 	diskIsSlow     excuse = "networks.md: A very slow disk counts as a fault"
-	clockIsWrong   excuse = "networks.md: The clocks of all hosts must agree within 2 minutes."
+	clockIsWrong   excuse = "getting-started.md: The clocks of all hosts must agree within 2 minutes."
 	diskIsFull     excuse = "configuration.md: It refuses the events, tags and gossip keys that it cannot store."
 	stateIsLost    excuse = "configuration.md: Without it, events of the last 2 minutes may run again"
 	noLiveKeeper   excuse = "keepers.md: Without a live keeper, the cluster keeps working, but you cannot invite"

@@ -100,9 +100,8 @@ func TestHandlerThatRequestsARootActionStillDeploys(t *testing.T) {
 }
 
 func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
-	const cluster = "docs/guides/first-host.md"
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.runSections(t, cluster, nil, "Create the cluster")
+	h.runSections(t, firstHostPage, nil, "Create the cluster")
 	h["web-3"].MustRun("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
 	h["web-3"].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	site := "http://" + addresses["web-3"] + ":8080"
@@ -112,7 +111,7 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 	})
 	h.runDeployGuide(t, firstHosts, "Download in the handler")
 	h["web-1"].MustRun("secgossip", "set", "--wait", "deploy", "v1.2.3")
-	h.runSections(t, cluster, nil, "Put the root key away")
+	h.runSections(t, firstHostPage, nil, "Put the root key away")
 	for name, m := range h {
 		if got := m.MustRun("cat", "/srv/app/index.html"); got != "release 1.2.3" {
 			t.Errorf("%s has %q, want release 1.2.3", name, got)
