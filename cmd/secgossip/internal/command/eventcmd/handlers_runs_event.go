@@ -52,16 +52,24 @@ func showRunsOfEvent(ctx context.Context, e *cli.Env, s *session.Session, req *s
 		view.Running = appendRuns(view.Running, node, asked.ByHost[node].GetRunning())
 	}
 	err = e.PrintResult(view, func(w io.Writer) {
+		var withoutRecord []string
 		for _, node := range slices.Sorted(maps.Keys(recorded.States)) {
 			answer, state := asked.ByHost[node], recorded.States[node]
 			showRuns(w, term.SafeText(node)+"  ", answer)
-			hasRuns := len(answer.GetRuns())+len(answer.GetRunning()) > 0
-			if !hasRuns && (recorded.Name != "" || state != verdict.RecordLost) && state != verdict.NoHandler {
+			switch {
+			case len(answer.GetRuns())+len(answer.GetRunning()) > 0, state == verdict.NoHandler:
+			case recorded.Name == "" && state == verdict.RecordLost:
+				withoutRecord = append(withoutRecord, node)
+			default:
 				fmt.Fprintf(w, "%s  %s; no output is available\n", term.SafeText(node), state.Word())
 			}
 		}
 		if len(view.Runs)+len(view.Running) == 0 {
 			warnOfNoRuns(e)
+		} else if len(withoutRecord) > 0 {
+			e.Warn("no run with this ID is available on {}. A restarted agent keeps only unresolved failures. "+
+				"To see where a value has run, run {}",
+				term.JoinHosts(withoutRecord), problem.Here("secgossip get --history NAME"))
 		}
 	})
 	return cmp.Or(err, session.SilentNodesError(view.MissingNodes, "to check whether they are alive, run {}",
