@@ -50,6 +50,10 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{Problem: slow, Failures: failing}, "is degraded: it creeps", "hurry"},
 		{link.Handler{Failures: failing}, "failed for user:deploy at ", "To list the failed events"},
 		{
+			link.Handler{Failures: []link.Failure{{Event: "member-failed", Reason: "exit code 3"}}},
+			"failed for member-failed at ", "`secgossip handlers runs`. This clears after a successful run",
+		},
+		{
 			link.Handler{Record: &secgossipv1.Handler{Filters: []string{"set:deploy", "user:deploy"}}, Failures: failing},
 			"failed for user:deploy at ", "roll back with `secgossip set deploy OLD-VALUE`",
 		},
