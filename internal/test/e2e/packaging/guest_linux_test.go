@@ -25,6 +25,7 @@ type hardening struct {
 	setup         string // script that root runs once
 	proof         string // script that fails unless the settings are in effect
 	hasLandlock   bool
+	missingLayer  string // sandbox layer that the settings rule out, or empty
 }
 
 // cisSetup applies the settings of the CIS benchmark that affect logins, programs and sandboxes.
@@ -41,21 +42,22 @@ for folder in /tmp /dev/shm /proc; do mount -o remount $folder; done`
 
 const cisProof = `aa-enabled; test "$(umask)" = 0077; test "$(sysctl -n user.max_user_namespaces)" = 0
 for folder in /tmp /dev/shm /home /var/tmp; do findmnt -O noexec $folder; done; findmnt /proc | grep hidepid
-grep -v landlock /sys/kernel/security/lsm`
+grep landlock /sys/kernel/security/lsm`
 
 func TestGuestWorksWithSELinux(t *testing.T) {
 	setUpGuest(t, hardening{
-		kernelOptions: "security=selinux",
-		proof:         `test "$(getenforce)" = Enforcing; grep landlock /sys/kernel/security/lsm`,
-		hasLandlock:   true,
+		kernelOptions: "lsm=lockdown,yama,selinux", // user namespaces replace Landlock
+		proof:         `test "$(getenforce)" = Enforcing; grep -v landlock /sys/kernel/security/lsm`,
 	})
 }
 
 func TestGuestWorksWithAppArmorAndCISAndSurvivesPowerCuts(t *testing.T) {
 	g := setUpGuest(t, hardening{
-		kernelOptions: "lsm=lockdown,yama,apparmor",
+		kernelOptions: "lsm=landlock,lockdown,yama,apparmor",
 		setup:         cisSetup,
 		proof:         cisProof,
+		hasLandlock:   true,
+		missingLayer:  "handler's socket reports", // they need ptrace
 	})
 	g.cutPowerRepeatedly()
 	g.checkJobs()
@@ -138,7 +140,7 @@ func (g guestFleet) checkJobs() {
 	}
 }
 
-// checkLayers checks that `info` lists all layers as enforced for the network process and for the handler query-layers.
+// checkLayers checks that `info` lists the layers as enforced for the network process and for the handler query-layers.
 // It also checks that the handler observes their effects.
 func (g guestFleet) checkLayers() {
 	g.t.Helper()
@@ -159,8 +161,8 @@ func (g guestFleet) checkLayers() {
 		layers["network process's "+layer] = state
 	}
 	for layer, state := range layers {
-		if !strings.HasPrefix(state, "enforced: true") {
-			g.t.Errorf("the %s layer is %q, expected it to be enforced", layer, state)
+		if isExpected := layer != g.missingLayer; strings.HasPrefix(state, "enforced: true") != isExpected {
+			g.t.Errorf("the %s layer is %q, expected its enforcement to be %t", layer, state, isExpected)
 		}
 	}
 	for _, layer := range []string{"handler's files", "network process's files"} {
@@ -168,6 +170,7 @@ func (g guestFleet) checkLayers() {
 			g.t.Errorf("the %s layer is %q, expected the use of Landlock to be %t", layer, state, g.hasLandlock)
 		}
 	}
-	observed := []string{"user", "privileges", "bounding set", "limits", "files", "network", "namespaces"}
+	observed := []string{"user", "privileges", "bounding set", "limits", "files", "namespaces"}
 	g.run(0, "secgossip --timeout 2m query layers --node web-1", strings.Join(observed, `\s+web-1 \| `)+`\n`)
+	g.run(5, "secgossip --timeout 2m query connect --node web-1", "/dev/tcp/127.0.0.1/22: Operation not permitted")
 }
