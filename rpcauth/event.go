@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -117,7 +118,7 @@ func (b *eventBody) checkSpecific() error {
 		return fmt.Errorf("digest of %d bytes: want %d", len(b.Digest), sha256.Size)
 	case b.Size == 0 || b.Size > MaxLargePayload:
 		return fmt.Errorf("a separate payload of %d bytes: 1 to %d are allowed", b.Size, MaxLargePayload)
-	case b.Size <= MaxEventPayload && signedSize(b)+int(b.Size) <= maxEventPacketBytes:
+	case b.Size <= MaxEventPayload && cose.SignedSize(b)+int(b.Size) <= maxEventPacketBytes:
 		return fmt.Errorf("a separate payload of %d bytes, although the event has room for it", b.Size)
 	case len(b.Payload) > 0:
 		return errors.New("the event has both an inline payload and a separate payload")

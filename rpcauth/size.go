@@ -18,13 +18,13 @@ import (
 // detachPayload replaces the payload of an event by its digest and size if that is necessary and sufficient
 // to fit a packet. It returns the removed payload.
 func (b *eventBody) detachPayload() []byte {
-	if len(b.Payload) == 0 || signedSize(b) <= maxEventPacketBytes {
+	if len(b.Payload) == 0 || cose.SignedSize(b) <= maxEventPacketBytes {
 		return nil
 	}
 	payload, detached := b.Payload, *b
 	digest := sha256.Sum256(payload)
 	detached.Payload, detached.Digest, detached.Size = nil, digest[:], uint64(len(payload))
-	if signedSize(&detached) > maxEventPacketBytes {
+	if cose.SignedSize(&detached) > maxEventPacketBytes {
 		return nil
 	}
 	*b = detached
@@ -44,16 +44,10 @@ func SplitEvent(raw []byte) (signed, payload []byte) {
 	return raw[:len(raw)-len(payload)], payload
 }
 
-// signedSize returns the size of a body with its signature, in bytes. It is exact for bodies of 256 bytes or more.
-func signedSize(body any) int {
-	encoded, _ := cose.Marshal(body) // the bodies of this package always encode
-	return signatureOverhead - 1 + maxCBORHeaderSize + len(encoded)
-}
-
 // CheckTokenSize returns an error if a token with these grants would be too long. The token must be within
 // the size limit, and must fit into a packet with the events and queries that it allows.
 func CheckTokenSize(client pki.Name, grants []Grant) error {
-	size := signedSize(claims{
+	size := cose.SignedSize(claims{
 		Subject: string(client), ExpiresAt: math.MaxUint32,
 		NotBefore: math.MaxUint32, ID: make([]byte, 16), Grants: grants,
 		Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, make([]byte, ed25519.PublicKeySize)}},
@@ -69,7 +63,7 @@ func CheckTokenSize(client pki.Name, grants []Grant) error {
 					LTime: maxUnixMillis, IssuedAt: maxUnixMillis, ExpiresAt: maxUnixMillis,
 				},
 			}
-			excess = max(excess, signedSize(event)-maxEventPacketBytes)
+			excess = max(excess, cose.SignedSize(event)-maxEventPacketBytes)
 		}
 	}
 	if excess > 0 {

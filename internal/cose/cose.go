@@ -87,6 +87,14 @@ func SignBody(key crypto.Signer, context []byte, body any) ([]byte, error) {
 	return Sign(key, context, payload)
 }
 
+// SignedSize returns the size of the message that SignBody makes of body. It is exact for bodies from 256 bytes to
+// 64 KiB, and up to 2 bytes too high for smaller ones.
+func SignedSize(body any) int {
+	const envelopeSize = 94
+	payload, _ := Marshal(body) // SignBody returns the same error
+	return envelopeSize + len(payload)
+}
+
 // Parse parses a message without verifying it. It accepts only the encoding that Sign writes.
 func Parse(raw []byte) (Message, error) {
 	if len(raw) == 0 || raw[0] != tagSign1 {
