@@ -14,6 +14,7 @@ import (
 // process describes a process that has not exited.
 type process struct {
 	pid, parent, session int
+	isStopped            bool
 }
 
 // readProcess returns false if the process has exited, even if its parent has not collected it.
@@ -28,6 +29,7 @@ func readProcess(pid int) (p process, isRunning bool) {
 	var group int
 	p.pid = pid
 	_, err = fmt.Sscanf(string(fields), "%c %d %d %d", &state, &p.parent, &group, &p.session)
+	p.isStopped = state == 'T' || state == 't'
 	return p, err == nil && state != 'Z' && state != 'X'
 }
 
@@ -35,6 +37,12 @@ func readProcess(pid int) (p process, isRunning bool) {
 func (p process) isRunning() bool {
 	current, isRunning := readProcess(p.pid)
 	return isRunning && current.session == p.session
+}
+
+// isActive is like isRunning, but returns false while a signal or a debugger has stopped p.
+func (p process) isActive() bool {
+	current, isRunning := readProcess(p.pid)
+	return isRunning && current.session == p.session && !current.isStopped
 }
 
 // readName returns the name under which a process was started. For a script, that is the name of its interpreter.
