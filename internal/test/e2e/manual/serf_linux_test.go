@@ -11,10 +11,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// serfUnit is a typical systemd unit for Serf.
+// serfUnit is a typical systemd unit for Serf, which also records each request for a reload.
 const serfUnit = `[Service]
 ExecStart=/usr/local/bin/serf agent -config-dir=/etc/serf
 ExecReload=/bin/kill -HUP $MAINPID
+ExecReload=/bin/sh -c 'echo reload >>/srv/reloads'
 KillSignal=SIGINT
 
 [Install]
@@ -48,6 +49,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 		}
 		m.Write("srv/deploys", "", 0o666)
 		m.Write("srv/removed", "", 0o666)
+		m.Write("srv/reloads", "", 0o644)
 		m.MustRun("systemctl", "start", "serf")
 	}
 	h["web-1"].Await("the members of Serf", func() (string, bool) {
@@ -78,14 +80,11 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 				t.Errorf("before %q, %s has removed %q", s.section, name, removed)
 			}
 			restarted = restarted || strings.Contains(s.script, "restart")
-			reloads := countReloads(m)
 			if strings.Contains(s.script, "handlers.yaml") {
 				m.Write("etc/secgossip/config.d/writable.yaml", "handler-writable: [/srv/deploys, /srv/removed]\n", 0o644)
 			}
 			h.runStep(t, page, s, name)
-			if strings.Contains(s.script, "systemctl reload serf") {
-				m.Await("the reload of Serf", func() (string, bool) { return "", countReloads(m) > reloads })
-			}
+			awaitSerfReloads(m)
 			for caller := range h {
 				deploy(caller)
 			}
@@ -99,8 +98,12 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	}
 }
 
-// countReloads returns how often Serf has reloaded its settings.
-func countReloads(m *machine.Machine) int {
-	log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit=serf")
-	return strings.Count(log, "Reloading configuration")
+// awaitSerfReloads waits until Serf has handled each request for a reload. A reload waits for the previous one, which
+// gossips the tags for about a second.
+func awaitSerfReloads(m *machine.Machine) {
+	requests := strings.Count(m.MustRun("cat", "/srv/reloads"), "reload")
+	m.Await("the reloads of Serf", func() (string, bool) {
+		log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit=serf")
+		return log, strings.Count(log, "Reloading configuration") >= requests
+	})
 }
