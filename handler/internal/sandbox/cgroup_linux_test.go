@@ -98,7 +98,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 	for kernel, write := range map[string]func(group, file, value string) error{"this kernel": writeCgroup, "Linux 5.10": before514} {
 		var log bytes.Buffer
 		c := newConfinement(t, Config{
-			Program: script(t, "setsid sh -c 'touch here; exec sleep 100000' >/dev/null 2>&1 &\n"+
+			Program: script(t, "setsid sh -c 'touch here; exec sleep 600' >/dev/null 2>&1 &\n"+
 				"until [ -e here ]; do :; done\nkill -KILL $PPID"),
 			Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
