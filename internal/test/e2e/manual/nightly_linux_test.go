@@ -25,7 +25,7 @@ func TestNightlyJobReportsAHostThatIsOff(t *testing.T) {
 			t.Errorf("got the mail %q, expected %q", mail, expected)
 		}
 	}
-	expectMail(morning, "web-1") // no job has run yet
+	expectMail(morning, "web-1 | no archive from the last 12 hours") // no job has run yet
 
 	h["web-3"].MustRun("systemctl", "stop", "secgossip")
 	expectMail(strings.Replace(night, "event", "event --ttl 5s", 1), "web-3: not received")
