@@ -41,6 +41,9 @@ func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 			if a.QueryID != "q" || a.Found != (a.Output != nil) || a.Found && a.Failure != "" {
 				t.Errorf("%s: got the answer %+v", claim, a)
 			}
+			if a.HasJob != (test.handlers > 0) {
+				t.Errorf("%s: got HasJob %t with %d handlers", claim, a.HasJob, test.handlers)
+			}
 			if !a.Found {
 				a.Output = []byte(cmp.Or(a.Failure, "none"))
 			}

@@ -17,7 +17,7 @@ import (
 // label is the domain separation label of reply signatures.
 const label = "secgossip/1 reply"
 
-// MaxReason is the maximum size in bytes of the payload of a Failed reply.
+// MaxReason is the maximum size in bytes of the payload of a Failed or Nothing reply.
 const MaxReason = 128
 
 // Limits of replies, in bytes. A signed reply adds at most 193 bytes to its payload: 100 for COSE, 1 for the
@@ -68,7 +68,10 @@ type Reply struct {
 	Query   [16]byte // id of the query
 	Node    string   // name of the node that signs the reply
 	Kind    Kind
-	Payload []byte // the answer, or the reason of a failure; nil if empty
+	Payload []byte // the answer, why a job has failed, or why a file for the job is unusable; nil if empty
+
+	// HasRun reports, for the kind Nothing, that a job has succeeded without output. Otherwise the node has no job.
+	HasRun bool
 }
 
 // body is the signed CBOR map.
@@ -77,6 +80,7 @@ type body struct {
 	Node    string   `cbor:"2,keyasint"`
 	Kind    uint8    `cbor:"3,keyasint"`
 	Payload []byte   `cbor:"4,keyasint,omitempty"`
+	HasRun  bool     `cbor:"5,keyasint,omitempty"`
 }
 
 // SignedReply is a parsed reply with its signature. Its content must not be trusted before Verify succeeds.
@@ -94,7 +98,7 @@ func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
 		return nil, fmt.Errorf("reply: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(label, cluster),
-		body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload})
+		body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload, HasRun: r.HasRun})
 }
 
 // Parse parses a signed reply without verifying it.
@@ -107,7 +111,8 @@ func Parse(raw []byte) (SignedReply, error) {
 	if err != nil {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
-	s := SignedReply{Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload}, message}
+	r := Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload, HasRun: b.HasRun}
+	s := SignedReply{r, message}
 	if err := s.checkReply(); err != nil {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
@@ -119,15 +124,21 @@ func (s SignedReply) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(label, cluster))
 }
 
+// LacksJob reports whether the node has no job for the query.
+func (r Reply) LacksJob() bool { return r.Kind == Nothing && !r.HasRun }
+
 func (r Reply) checkReply() error {
+	mayHaveReason := r.Kind == Failed || r.LacksJob()
 	switch {
 	case r.Node == "" || len(r.Node) > maxNode:
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(r.Node), maxNode)
 	case r.Kind < Ack || r.Kind > Failed:
 		return fmt.Errorf("unknown %v", r.Kind)
-	case r.Kind != Answer && r.Kind != Failed && len(r.Payload) > 0:
+	case r.HasRun && r.Kind != Nothing:
+		return fmt.Errorf("%v with a run that printed nothing", r.Kind)
+	case r.Kind != Answer && !mayHaveReason && len(r.Payload) > 0:
 		return fmt.Errorf("%v with a payload", r.Kind)
-	case r.Kind == Failed && len(r.Payload) > MaxReason:
+	case mayHaveReason && len(r.Payload) > MaxReason:
 		return fmt.Errorf("a reason of %d bytes, the limit is %d", len(r.Payload), MaxReason)
 	case len(r.Payload) > MaxPayload:
 		return fmt.Errorf("a payload of %d bytes, the limit is %d: %w", len(r.Payload), MaxPayload, ErrTooLarge)

@@ -64,7 +64,9 @@ func TestRepliesOutsideTheProfileAreRefused(t *testing.T) {
 		"a long reason":        {Node: "n", Kind: 6, Payload: make([]byte, MaxReason+1)},
 		"busy with payload":    {Node: "n", Kind: 5, Payload: []byte("x")},
 		"an ack with payload":  {Node: "n", Kind: 1, Payload: []byte("x")},
-		"nothing with payload": {Node: "n", Kind: 3, Payload: []byte("x")},
+		"a run with a reason":  {Node: "n", Kind: 3, Payload: []byte("x"), HasRun: true},
+		"no job, long reason":  {Node: "n", Kind: 3, Payload: make([]byte, MaxReason+1)},
+		"an answer with a run": {Node: "n", Kind: 2, HasRun: true},
 	} {
 		payload, err := cose.Marshal(b)
 		if err != nil {
@@ -94,12 +96,14 @@ func TestRepliesOutsideTheProfileAreRefused(t *testing.T) {
 func FuzzReplyHasOneEncoding(f *testing.F) {
 	f.Add(signReply(f, validReply))
 	f.Add(signReply(f, Reply{Node: "n", Kind: Ack}))
+	f.Add(signReply(f, Reply{Node: "n", Kind: Nothing, HasRun: true}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		s, err := Parse(raw)
 		if err != nil {
 			return
 		}
-		again, err := cose.Marshal(body{Query: s.Query, Node: s.Node, Kind: uint8(s.Kind), Payload: s.Payload})
+		b := body{Query: s.Query, Node: s.Node, Kind: uint8(s.Kind), Payload: s.Payload, HasRun: s.HasRun}
+		again, err := cose.Marshal(b)
 		if err != nil || !bytes.Equal(again, s.message.Payload) {
 			t.Errorf("second encoding accepted: %x", raw)
 		}

@@ -29,7 +29,7 @@ func (a *AnswerForwarder) Forward(answer handler.Answer) {
 	if answer.Found {
 		err = node.Answer(id, answer.Output)
 	} else {
-		err = a.reportNoAnswer(node, id, answer.Failure)
+		err = a.reportNoAnswer(node, id, answer)
 	}
 	if err != nil { // the query has expired, or a client has already answered
 		a.Logger.Debug("query not answered", "event_id", answer.QueryID, "error", err)
@@ -67,17 +67,20 @@ func (a *AnswerForwarder) AnswerBuiltin(q secgossip.Query, answer func(question 
 	}
 }
 
-// reportNoAnswer notifies the node that no response will come, and includes the handler's failure if there is
-// one. It does nothing if the client of a stream may still respond.
-func (a *AnswerForwarder) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, failure string) error {
+// reportNoAnswer notifies the node that no response will come, and why. It does nothing if the client of a stream may
+// still respond.
+func (a *AnswerForwarder) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, answer handler.Answer) error {
 	query, err := node.OpenQuery(id)
 	if err != nil || a.Streams.hasResponder(query.Name) {
 		return err
 	}
-	if failure != "" {
-		return node.FailQuery(id, failure)
+	switch {
+	case answer.Failure != "":
+		return node.FailQuery(id, answer.Failure)
+	case answer.HasJob:
+		return node.FinishQuery(id)
 	}
-	return node.NoAnswer(id)
+	return node.DeclineQuery(id, answer.UnusableFile)
 }
 
 // parseQueryID parses a query ID of 32 hexadecimal digits.

@@ -60,8 +60,8 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 			d.mu.Lock()
 			h := d.acceptedQueries[q.ID]
 			d.mu.Unlock()
-			d.sendOwnReply(h, reply.Answer, []byte("second"))
-			d.sendOwnReply(h, reply.Nothing, nil)
+			d.sendOwnReply(h, reply.Reply{Kind: reply.Answer, Payload: []byte("second")})
+			d.sendOwnReply(h, reply.Reply{Kind: reply.Nothing})
 		}
 		want := []string{"a acks", "a answers yes", "b acks", "b answers yes", "d acks", "d answers first"}
 		if got := replies(l.ask(t, a, nil)); !slices.Equal(got, want) {

@@ -35,4 +35,8 @@ func TestNightlyJobReportsAHostThatIsOff(t *testing.T) {
 	h.runSections(t, page, nil, "Retry")
 	expectMail(morning, "")
 	expectMail(night, "")
+
+	h["web-2"].MustRun("sh", "-c", "rm /etc/secgossip/config.d/archive.yaml && secgossip reload")
+	expectMail(morning, "web-2: no handler")
+	expectMail(night, "web-2: no handler")
 }
