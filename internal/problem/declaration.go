@@ -23,6 +23,8 @@ type Declaration struct {
 	IsUnshared bool
 	// IsUnanswered is true if the only symptom is that members do not answer.
 	IsUnanswered bool
+	// IsStored is true if the problem outlasts a restart of the agent. Other hosts keep showing it meanwhile.
+	IsStored bool
 }
 
 // declarations holds all declarations by code. Only the initializers of this package's variables write to it.

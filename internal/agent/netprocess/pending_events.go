@@ -48,8 +48,8 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 
 // applyProgress acknowledges the released events, and wakes the waits.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
-	if m.HasClearedWarning {
-		pace.WakeLoop(r.clearedWarnings)
+	if m.HasWarningChange {
+		pace.WakeLoop(r.warningChanges)
 	}
 	if len(m.ReleasedEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
