@@ -124,11 +124,8 @@ func (s SignedReply) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(label, cluster))
 }
 
-// LacksJob reports whether the node has no job for the query.
-func (r Reply) LacksJob() bool { return r.Kind == Nothing && !r.HasRun }
-
 func (r Reply) checkReply() error {
-	mayHaveReason := r.Kind == Failed || r.LacksJob()
+	mayHaveReason := r.Kind == Failed || (r.Kind == Nothing && !r.HasRun)
 	switch {
 	case r.Node == "" || len(r.Node) > maxNode:
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(r.Node), maxNode)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 // ErrNoTarget is returned if the filters of an event or a query select no host.
@@ -73,8 +74,11 @@ type Subject struct {
 	Name, Text string      // only for a value
 	SetAgain   problem.Fix // command that sets the value again
 
-	// Expiry is the time until which a host that is down may still start the job of an event.
+	// Expiry is the time until which a host that comes back still receives the event.
 	Expiry time.Time
+
+	// LastStart is the result of LastStartAfter for the host that went down last.
+	LastStart time.Time
 
 	// PartlyDone lists the hosts on which a job of the event has succeeded, or has an unknown result.
 	PartlyDone []string
@@ -137,7 +141,14 @@ func (c complaint) fillHint(about Subject, nodes []string) problem.Fix {
 	if c.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(nodes[0]) {
 		hint = c.hintAfterOutput
 	}
-	return hint.With(about.ID, about.Name, about.SetAgain, nodes[0], about.Expiry.UTC().Format(time.RFC3339))
+	return hint.With(about.ID, about.Name, about.SetAgain, nodes[0],
+		about.Expiry.UTC().Format(time.RFC3339), about.LastStart.UTC().Format(time.RFC3339))
+}
+
+// LastStartAfter returns the time until which a host that went down still starts a queued event when it comes back.
+// life is the --ttl of the event.
+func LastStartAfter(downAt time.Time, life time.Duration) time.Time {
+	return downAt.Add(life + outcome.OutageTolerance + time.Second) // the text drops parts of a second
 }
 
 // adviseOnRepeat returns the hints that say on which of the undone hosts the same event would run no job twice.

@@ -59,4 +59,7 @@ type Member struct {
 	// Overdue reports whether the certificate should have been renewed by now, because less than a third of
 	// its lifetime is left.
 	Overdue bool
+
+	// Temporary reports whether the host may disappear at any time, as in an autoscaling group.
+	Temporary bool
 }

@@ -1,8 +1,14 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Receiver is a stream of responses from the agent.
@@ -32,4 +38,14 @@ func (s *Session) ExplainStreamEnd(err error) error {
 		return s.unfinishedError(errStopped, "exited")
 	}
 	return s.ExplainCallError(err)
+}
+
+// ExplainWaitEnd is like ExplainStreamEnd, for a wait whose jobs have already begun. If the client has expired, only
+// the result is missing, so the exit code must not suggest that nothing has happened.
+func (s *Session) ExplainWaitEnd(ctx context.Context, err error) error {
+	// The agent's clock may be ahead by the tolerance.
+	if _, tokenErr := s.Client.SigningToken(ctx, time.Now().Add(pki.Tolerance)); errors.Is(tokenErr, rpcauth.ErrExpired) {
+		return problem.Errorf(ErrUnanswered, "this client expired during the wait, so use another client from now on")
+	}
+	return s.ExplainStreamEnd(err)
 }

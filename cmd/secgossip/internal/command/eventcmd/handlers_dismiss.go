@@ -50,5 +50,5 @@ func dismissWarnings(ctx context.Context, e *cli.Env, s *session.Session, q ques
 	if err := refusedRunsError(all, "some warnings were not dismissed"); err != nil {
 		return err
 	}
-	return incompleteJobRunsError(q.Name, all, "")
+	return incompleteJobRunsError(q.Name, all, nil)
 }
