@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/secgossip/secgossip/pki"
 )
 
 // nextAddressDelay is the time after which the next address is dialed too. A silent address may be on a slow link, or
@@ -87,4 +89,19 @@ func (e *Enrollee) dialAny(ctx context.Context, addrs []address) (results []dial
 		}
 	}
 	return results
+}
+
+// preferReachedAddress returns the addresses that a new host joins, or that a new client calls. The keeper suggests its
+// advertised addresses, which are outdated after a move. So the address at which the keeper has answered counts too.
+func preferReachedAddress(suggested []string, reached netip.AddrPort, kind pki.Kind) []string {
+	if len(suggested) == 0 || slices.Contains(suggested, reached.String()) {
+		return suggested
+	}
+	if kind == pki.KindNode {
+		return slices.Insert(suggested, 0, reached.String())
+	}
+	if rpcAddr, err := netip.ParseAddrPort(suggested[0]); err == nil && rpcAddr.Port() == reached.Port() {
+		return []string{reached.String()}
+	}
+	return suggested // the client has reached the gossip port, and the RPC port may be bound to another address
 }

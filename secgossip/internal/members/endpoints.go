@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/sockets"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -81,6 +82,28 @@ func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort 
 		return nil
 	}
 	return own[first : first+1]
+}
+
+// ListUnadvertised returns a public address of this host for each address family in which the configured addresses
+// include none of its public addresses. That happens after the host has moved.
+func (r *LocalRecord) ListUnadvertised() (missing []netip.AddrPort) {
+	advertised := r.Endpoints()
+	if len(r.config.Advertise) == 0 || advertised[0].Addr().IsLoopback() {
+		return nil
+	}
+	isAdvertised := func(own netip.AddrPort) bool {
+		return slices.ContainsFunc(advertised, func(named netip.AddrPort) bool { return named.Addr() == own.Addr() })
+	}
+	listening := r.listeningAddresses()
+	for _, isIPv4 := range []bool{true, false} {
+		public := slices.DeleteFunc(slices.Clone(listening), func(own netip.AddrPort) bool {
+			return own.Addr().Is4() != isIPv4 || !scalar.IsPublicIP(own.Addr())
+		})
+		if len(public) > 0 && !slices.ContainsFunc(public, isAdvertised) {
+			missing = append(missing, public[0])
+		}
+	}
+	return missing
 }
 
 // listeningAddresses returns the bind address or, for an unspecified bind address, the addresses of the

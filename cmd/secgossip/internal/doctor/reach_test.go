@@ -24,6 +24,7 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		"TCP refused":          {[]EndpointResult{{at, true, true, "refused"}}, at, "other hosts cannot open a TCP connection", "7946"},
 		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "1,244-byte packets do not", "ip link set mtu 1280"},
 		"port mapping":         {[]EndpointResult{{at, false, false, "refused"}}, "198.51.100.7:40000", "no other host reaches", "others see it at 198.51.100.7"},
+		"a move":               {[]EndpointResult{{at, false, false, "silent"}}, "203.0.113.22:7946", "no other host reaches", "--via HOST --advertise ADDRESS` on the laptop, or in config.yaml. Otherwise, open"},
 		"another host's":       {[]EndpointResult{{at, false, false, "stranger"}}, "203.0.113.9:7946", "another host answers at " + at, "others see it at 203.0.113.9"},
 		"an address of itself": {nil, at, "", ""},
 		"behind a router":      {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "198.51.100.7:40000", "", ""},
