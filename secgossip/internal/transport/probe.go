@@ -198,7 +198,7 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	defer cancel()
 	var dials sync.WaitGroup
 	for i, endpoint := range from.Record.Endpoints {
-		if !t.sessions.isRemote(endpoint) {
+		if !t.sessions.mayContact(endpoint, p.endpoint.Load()) {
 			continue
 		}
 		if sender := p.primarySender.Load(); sender != nil && t.sessions.canSendTo(endpoint) {

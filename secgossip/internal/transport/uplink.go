@@ -34,22 +34,27 @@ type routeCache struct {
 	filledAt time.Time
 }
 
-// leavesByUplink reports whether a private endpoint of a peer has the same public source address as the public
-// endpoint at which the peer was reached. A provider can take such packets for a scan.
+// leavesByUplink reports whether packets to a private endpoint of a peer would have a public source address. A provider
+// can take such packets for a scan. reached is the endpoint at which the peer was reached in this run, or nil. If it is
+// private, or has another source address, the network may route private addresses, and the result is false.
 func (c *routeCache) leavesByUplink(network Network, endpoint netip.AddrPort, reached *netip.AddrPort) bool {
 	routes, hasRoutes := network.(router)
-	if !hasRoutes || !endpoint.Addr().IsPrivate() || reached == nil || !scalar.IsPublicIP(reached.Addr()) {
+	if !hasRoutes || !endpoint.Addr().IsPrivate() || (reached != nil && !scalar.IsPublicIP(reached.Addr())) {
 		return false
 	}
+	source := c.findSource(routes, endpoint)
+	return scalar.IsPublicIP(source) && (reached == nil || source == c.findSource(routes, *reached))
+}
+
+// findSource is like router.findSource, with the cache.
+func (c *routeCache) findSource(routes router, to netip.AddrPort) netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.filledAt) > routeLifetime {
 		c.sources, c.filledAt = make(map[netip.AddrPort]netip.Addr), time.Now()
 	}
-	for _, to := range []netip.AddrPort{endpoint, *reached} {
-		if _, ok := c.sources[to]; !ok {
-			c.sources[to] = routes.findSource(to)
-		}
+	if _, ok := c.sources[to]; !ok {
+		c.sources[to] = routes.findSource(to)
 	}
-	return scalar.IsPublicIP(c.sources[endpoint]) && c.sources[endpoint] == c.sources[*reached]
+	return c.sources[to]
 }

@@ -31,12 +31,21 @@ func TestOnlyPrivateEndpointsOnAPublicUplinkAreSkipped(t *testing.T) {
 		{"192.0.2.1", "172.16.0.7:1", "172.17.0.1:1", false},
 		{"192.0.2.1", "100.64.0.7:1", "172.17.0.1:1", false},
 		{"100.64.0.1", "203.0.113.7:1", "172.17.0.1:1", false},
+
+		// After a restart, an absent peer has not been reached.
+		{"192.0.2.1", "", "172.17.0.1:1", true},
+		{"192.0.2.1", "", "10.0.0.7:1", false},
+		{"192.168.7.2", "", "172.17.0.1:1", false},
 	} {
 		var cache routeCache
 		network := &routedNetwork{uplink: netip.MustParseAddr(test.uplink)}
-		endpoint, reached := netip.MustParseAddrPort(test.endpoint), netip.MustParseAddrPort(test.reached)
+		endpoint := netip.MustParseAddrPort(test.endpoint)
+		var reached *netip.AddrPort
+		if test.reached != "" {
+			reached = new(netip.MustParseAddrPort(test.reached))
+		}
 		for range 2 {
-			if got := cache.leavesByUplink(network, endpoint, &reached); got != test.want || network.lookups > 2 {
+			if got := cache.leavesByUplink(network, endpoint, reached); got != test.want || network.lookups > 2 {
 				t.Errorf("%+v: got %t after %d lookups", test, got, network.lookups)
 			}
 		}
