@@ -62,8 +62,11 @@ func isUnwritten(err error) bool {
 // newNameRefusal returns the RPC error for an invitation with a name that the member holder already has.
 func newNameRefusal(holder secgossip.Member, reason string) error {
 	declared := problem.NameTaken
-	if holder.Status.IsLive() {
+	switch {
+	case holder.Status.IsLive():
 		declared = problem.NameAlive
+	case holder.Keeper:
+		declared = problem.NameOfKeeper
 	}
 	return newRefusal(connect.CodeAlreadyExists, declared.Explain(errors.New(reason)))
 }
