@@ -39,10 +39,11 @@ func declare(d Declaration) *Declaration {
 	return &d
 }
 
-// withWording returns a copy of d with the Text, Cause and Fix of words, where these are set. The copy has
+// withWording returns a copy of d with the Text, Cause, Fix and IsUnshared of words, where these are set. The copy has
 // the same code as d.
 func (d Declaration) withWording(words Declaration) *Declaration {
 	d.Text, d.Cause = cmp.Or(words.Text, d.Text), cmp.Or(words.Cause, d.Cause)
+	d.IsUnshared = d.IsUnshared || words.IsUnshared
 	if words.Fix != nil {
 		d.Fix = words.Fix
 	}
@@ -54,6 +55,7 @@ func (d *Declaration) New(args ...any) Problem {
 	p := Problem{
 		Code: d.Code, Severity: d.Severity, Kind: cmp.Or(d.Kind, Other), Unanswered: d.IsUnanswered,
 		What: expand(d.Text, args).String(), Cause: expand(d.Cause, args).String(), key: expand(d.Key, args).String(),
+		isUnshared: d.IsUnshared,
 	}
 	SetFix(&p, d.Fix.With(args...))
 	return p
