@@ -62,7 +62,7 @@ var (
 
 // authenticate verifies the certificate and the token of the caller. If only the token is invalid, it still
 // returns the name in the certificate, for the audit record. With pki.ErrSignerRevoked it also returns the
-// principal (see Rule.Anyone).
+// principal (see Rule.Anyone). The error is an ownTokenError if the caller may learn it.
 //
 // Threat K07: both checks run before any refusal, so that the response time does not reveal which check failed.
 func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Name, error) {
@@ -74,7 +74,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 			return known, known.Name, nil
 		}
 	}
-	token, tokenErr := g.config.Verifier.VerifyToken(raw, now)
+	token, tokenErr := g.config.Verifier.verifyKeepingInvalid(raw, now)
 	// The listener has already verified this chain. The second check makes the gate safe with any listener,
 	// and refuses calls on an old connection after the certificate has expired.
 	if r.TLS == nil || !r.TLS.HandshakeComplete {
@@ -82,6 +82,9 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	}
 	caller, err := g.config.Verifier.trust.VerifyChain(r.TLS.PeerCertificates, now, pki.KindClient)
 	if err != nil {
+		if isTokenOfCaller(token, r) {
+			err = ownTokenError{err} // the certificate has expired or was revoked since the handshake
+		}
 		return nil, "", err
 	}
 	if headerErr != nil {
@@ -96,6 +99,12 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	if token.Subject != caller.Name {
 		return nil, caller.Name, errOtherName
 	}
+	if tokenErr != nil {
+		tokenErr = ownTokenError{tokenErr}
+		if !errors.Is(tokenErr, pki.ErrSignerRevoked) {
+			return nil, caller.Name, tokenErr
+		}
+	}
 	principal := &Principal{
 		Name: caller.Name, Key: caller.Key, Token: token, gate: g, certificate: r.TLS.PeerCertificates[0],
 	}
@@ -103,6 +112,13 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 		g.callers.put(key, principal, now)
 	}
 	return principal, caller.Name, tokenErr
+}
+
+// isTokenOfCaller reports whether a genuine token is bound to the key that the caller has proven in TLS. token may be
+// nil.
+func isTokenOfCaller(token *Token, r *http.Request) bool {
+	proven := presentedKey(r)
+	return token != nil && token.Key.Equal(ed25519.PublicKey(proven[:]))
 }
 
 // bearerToken returns the token in the header "Authorization: Bearer sgt_...". The header must occur exactly once.

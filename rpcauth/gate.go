@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/secgossip/secgossip/pki"
 )
 
 // Rule holds the requirements of a procedure, which the gate checks before the request body is read.
@@ -33,8 +31,8 @@ const RenewHeader = "Secgossip-Renew"
 // headers, so the body of a refused call is never read.
 //
 // An unauthenticated caller receives "unauthenticated" without a reason; the reason is in the audit record. Only a
-// client that a trust list has invalidated receives the reason. An authenticated caller that lacks a grant receives
-// the name of the grant. The gate rate-limits callers that fail, but not callers that have succeeded.
+// client that has proven its key and its own genuine token receives the reason. An authenticated caller that lacks a
+// grant receives the name of the grant. The gate rate-limits callers that fail, but not callers that have succeeded.
 type Gate struct {
 	config  GateConfig
 	limiter *limiter
@@ -135,10 +133,8 @@ func (g *Gate) decide(r *http.Request) decision {
 		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d
 	case d.principal != nil && (err == nil || exists && rule.Anyone): // admitted
-	case d.principal != nil && errors.Is(err, pki.ErrNotListed):
-		// The caller has proven its certificate and token, so it may learn the reason.
-		refuse(Unauthenticated,
-			"this client was revoked by the trust list that the root key signed after a theft; invite it again", err)
+	case errors.As(err, new(ownTokenError)):
+		refuse(Unauthenticated, DescribeRefusal(err), err)
 		return d
 	default:
 		refuse(Unauthenticated, string(Unauthenticated), err)

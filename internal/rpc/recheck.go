@@ -53,8 +53,8 @@ func watchCaller(ctx context.Context, cancel context.CancelFunc, caller *rpcauth
 
 // checkCaller returns the same refusal as the gate if the caller is not valid any more.
 func checkCaller(caller *rpcauth.Principal) error {
-	if caller.Recheck() != nil {
-		return connect.NewError(connect.CodeUnauthenticated, string(rpcauth.Unauthenticated))
+	if err := caller.Recheck(); err != nil {
+		return connect.NewError(connect.CodeUnauthenticated, rpcauth.DescribeRefusal(err))
 	}
 	return nil
 }
