@@ -125,6 +125,15 @@ func ClientSignerRevoked(c *Client, trust *pki.Trust) bool {
 	return err == nil && token.SignerRevoked(trust)
 }
 
+// FindEvictedKeeper returns the keeper that has issued the token of c, if c has learned of that keeper's eviction.
+func FindEvictedKeeper(c *Client) (keeper pki.Name, isEvicted bool) {
+	token, err := inspectToken(c.Token)
+	if err != nil {
+		return "", false
+	}
+	return c.Trust.FindEvictedKeeper(token.Signer())
+}
+
 // SignClientRenewal returns the signed renewal request that a client sends to a keeper.
 func SignClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	token, err := rpcauth.ParseTokenText(c.Token)
@@ -162,23 +171,28 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 	return &renewed, renewed.CheckToken(now)
 }
 
-// RereadClient picks up a renewal by another process. If the files have the same name and key as c and expire
-// later, it returns a copy of c with their content. Otherwise it returns c.
+// RereadClient picks up a renewal by another process. If the files have the same name and key as c and do not expire
+// earlier, it returns a copy of c with their content. Otherwise it returns c.
 func RereadClient(c *Client, now time.Time) *Client {
 	chain, err := os.ReadFile(c.home.filePath(fileClientCert))
 	if err != nil || bytes.Equal(chain, pki.EncodeCertificates(c.Certificate.Certificate)) {
 		return c
 	}
 	certs, err := pki.ParseCertificates(chain)
-	if err != nil || !certs[0].NotAfter.After(c.Certificate.Leaf.NotAfter) {
+	if err != nil || certs[0].NotAfter.Before(c.Certificate.Leaf.NotAfter) {
 		return c
 	}
 	token, _, err := c.home.Client().readToken()
 	if err != nil {
 		return c
 	}
-	if reloaded, err := withRenewedIdentity(c, rawChain(certs), token, now); err == nil {
-		return reloaded
+	reloaded, err := withRenewedIdentity(c, rawChain(certs), token, now)
+	if err != nil {
+		return c
 	}
-	return c
+	// The replacement of a revoked signer may keep the expiry. The files are older if they still have that signer.
+	if certs[0].NotAfter.Equal(c.Certificate.Leaf.NotAfter) && ClientSignerRevoked(reloaded, c.Trust) {
+		return c
+	}
+	return reloaded
 }

@@ -27,10 +27,13 @@ type Folder string
 // not save renewed tokens, for example because each CI job unpacks the client from a secret.
 func (f Folder) ReusedFolder() Folder { return f + ".reused" }
 
+// RepeatedFolder returns the folder for old tokens that clients have presented at least once after a renewal.
+func (f Folder) RepeatedFolder() Folder { return f + ".repeated" }
+
 // AddRepetition records that a client has presented a token although it was already renewed. One repetition may follow
 // a lost answer, so only the second repetition adds the token to ReusedFolder.
 func (f Folder) AddRepetition(raw []byte, token *rpcauth.Token) error {
-	repeated := f + ".repeated"
+	repeated := f.RepeatedFolder()
 	if _, err := os.Lstat(repeated.pathOf(token)); err == nil {
 		return f.ReusedFolder().Add(raw)
 	}
@@ -96,6 +99,20 @@ func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 		}
 	}
 	return all, nil
+}
+
+// ListVersions returns the stored tokens with the id of token.
+func (f Folder) ListVersions(token *rpcauth.Token) (versions []*rpcauth.Token) {
+	names, _ := f.listNames() // a missing folder has no versions
+	for _, name := range names {
+		if !strings.HasSuffix(name, "-"+token.IDText()) {
+			continue
+		}
+		if version := readToken(filepath.Join(string(f), name)); version != nil {
+			versions = append(versions, version)
+		}
+	}
+	return versions
 }
 
 func readToken(path string) *rpcauth.Token {

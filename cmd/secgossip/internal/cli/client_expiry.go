@@ -28,3 +28,17 @@ func (e *Env) warnOfClientEnd(c *homedir.Client, now time.Time) {
 	left := term.FormatRemaining(end.Sub(now).Truncate(time.Second))
 	e.Warn("client {} expires in {}, at {}. {}", c.Name, left, scalar.FormatDate(end), advice)
 }
+
+// warnOfEvictedKeeper warns if the command has begun with the token of an evicted keeper. A client that saves its
+// renewal gets this warning once, and a CI job gets it in each run. Call it after the command, because the client
+// learns of the eviction from its agent.
+func (e *Env) warnOfEvictedKeeper() {
+	if e.remoteClient == nil {
+		return
+	}
+	if keeper, isEvicted := homedir.FindEvictedKeeper(e.remoteClient); isEvicted {
+		e.Warn("client {} has used a token from the evicted keeper {}. The token is renewed when you use it, "+
+			"but stored copies such as CI secrets are not, and new keepers refuse them. "+
+			"To replace a copy, run {} on the laptop or a keeper", e.remoteClient.Name, keeper, problem.SecretCommand)
+	}
+}

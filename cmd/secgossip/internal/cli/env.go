@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/prompt"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/trustlist"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -45,6 +46,8 @@ type Env struct {
 
 	change      string        // description of the change that the command has made; see RecordChange
 	fatalSignal *atomic.Value // the syscall.Signal for EndIfInterrupted, if any; see NewContext
+
+	remoteClient *homedir.Client // client of the latest session as it was loaded, if the home has no node
 
 	hasWarnedOfEnd bool  // see warnOfClientEnd
 	hasTriedSSHKey bool  // see Env.TrySSHKey

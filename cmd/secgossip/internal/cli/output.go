@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
@@ -62,6 +63,23 @@ func (e *Env) Warn(text string, args ...any) {
 
 // OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
 func (e *Env) OutputWidth() int { return term.ColumnsOf(e.Stdout) }
+
+// HasMergedOutput reports whether stdout and stderr lead to the same file or pipe, as after `2>&1`.
+func (e *Env) HasMergedOutput() bool {
+	var files []fs.FileInfo
+	for _, stream := range []io.Writer{e.Stdout, e.Stderr} {
+		file, ok := term.FileOf(stream)
+		if !ok {
+			return false
+		}
+		info, err := file.Stat()
+		if err != nil {
+			return false
+		}
+		files = append(files, info)
+	}
+	return os.SameFile(files[0], files[1])
+}
 
 // WriteNewFile creates a file with the given text. It returns an error if the file exists.
 func WriteNewFile(path, text string, mode fs.FileMode) error {
