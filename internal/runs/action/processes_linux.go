@@ -52,6 +52,17 @@ func (p process) readName() string {
 	return strings.TrimPrefix(filepath.Base(program), "-") // a login shell has this prefix
 }
 
+func (p process) isParentOf(other process) bool { return other.parent == p.pid }
+
+// isIgnoring reports whether p ignores a signal. A shell starts its background programs in that way for SIGINT.
+func (p process) isIgnoring(signal syscall.Signal) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid)) // the process may have exited
+	_, rest, _ := strings.Cut(string(status), "\nSigIgn:\t")
+	text, _, _ := strings.Cut(rest, "\n")
+	mask, err := strconv.ParseUint(text, 16, 64)
+	return err == nil && mask&(1<<(signal-1)) != 0
+}
+
 func (p process) sendSignal(signal syscall.Signal) {
 	_ = syscall.Kill(p.pid, signal) // the process may have exited
 }
