@@ -3,14 +3,10 @@ package action
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 // `systemctl reboot` returns at once, so a rollout would take all hosts down together. If a command succeeds while its
@@ -20,8 +16,10 @@ import (
 const (
 	// shutdownGraceTime lets a command finish after it has caused the shutdown that stops its service.
 	shutdownGraceTime = time.Second
-	bootPollInterval  = 250 * time.Millisecond
-	maxNamedUnits     = 5
+
+	// nearShutdownTime is the time within which a scheduled shutdown holds a run, even if it is due after the run's
+	// timeout. Otherwise a rollout of `shutdown -r +5` with a short timeout would reboot all hosts together.
+	nearShutdownTime = 30 * time.Minute
 )
 
 // pendingBoot describes a run that lasts until the next boot has finished.
@@ -29,104 +27,170 @@ type pendingBoot struct {
 	Limit time.Duration // for the boot
 	// ExcusedUnits had already failed before the run, for another reason than an earlier reboot by this action.
 	ExcusedUnits []string `json:",omitempty"`
+	// Services must be back after the boot.
+	Services []string `json:",omitempty"`
 }
 
-// finishRun completes the report of a successful command. begin is the start of the command, and stopped ends when
-// systemd stops this service. If the host shuts down, finishRun also returns the facts for awaitBoot.
-func (a Action) finishRun(ctx, stopped context.Context, begin time.Time, report Report) (Report, *pendingBoot) {
+// rebootWatch holds the state of the host before a command that may reboot it.
+type rebootWatch struct {
+	action  Action
+	manager *systemd
+	begin   time.Time // of the command
+
+	units   unitList
+	listErr error // why units is unknown; matters only if the host shuts down
+}
+
+// startRebootWatch must directly precede the action's command.
+func (a Action) startRebootWatch(ctx context.Context, manager *systemd) rebootWatch {
+	units, err := manager.listUnits(ctx)
+	return rebootWatch{action: a, manager: manager, begin: time.Now(), units: units, listErr: err}
+}
+
+// runEnd holds the causes that end a run whose command has succeeded.
+type runEnd struct {
+	deadline  time.Time       // of the action's timeout
+	cancelled <-chan struct{} // closed at that deadline, or when a client stops the run
+	stopped   <-chan struct{} // closed when systemd stops this service
+}
+
+// finishRun completes the report of a successful command. If the host shuts down, finishRun also returns the facts for
+// awaitBoot. ctx only limits the questions to systemd, which may outlast the run's timeout.
+func (w rebootWatch) finishRun(ctx context.Context, end runEnd, report Report) (Report, *pendingBoot) {
 	fail := func(why string, ending Ending) Report {
 		report.Outcome, report.Ending = NotCompleted(why), ending
 		return report
 	}
-	if !isShutdownComing(begin) {
-		if err := a.checkBrokenUnits(); err != nil {
-			return fail(err.Error(), ""), nil
+	failAsUnknown := func(err error) Report {
+		return fail("the command succeeded, but the host may be rebooting: "+err.Error(), Unknown)
+	}
+	isComing, note, err := w.isShutdownComing(ctx, end.deadline)
+	if err != nil {
+		return failAsUnknown(err), nil
+	}
+	if !isComing {
+		report.Output = append(report.Output, note...)
+		broken, err := w.action.updateBrokenUnits(ctx, w.manager)
+		if err != nil {
+			return fail("the command succeeded, but a service may still be down: "+err.Error(), Unknown), nil
+		}
+		if !broken.isEmpty() {
+			return fail(broken.describe(" since the last reboot"), ""), nil
 		}
 		return report, nil
 	}
-	deadline, _ := ctx.Deadline()
-	broken := a.readBrokenUnits()
-	failed, _ := listUnitsFailedBefore(begin) // after an error, no unit is excused
-	boot := &pendingBoot{
-		Limit:        deadline.Sub(begin),
-		ExcusedUnits: slices.DeleteFunc(failed, func(unit string) bool { return slices.Contains(broken, unit) }),
+	boot, err := w.planBoot(ctx, end.deadline)
+	if err != nil {
+		return failAsUnknown(err), nil
 	}
 	select {
-	case <-stopped.Done():
-	case <-ctx.Done():
+	case <-end.stopped:
+	case <-end.cancelled:
 	}
-	switch {
-	case isShuttingDown():
+	switch state, err := w.manager.readSystemState(ctx); {
+	case err != nil:
+		return failAsUnknown(err), nil
+	case state.isShuttingDown():
 		return fail("the host is shutting down", Interrupted), boot
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fail("the host has not shut down in time", TimedOut), nil
+	case !time.Now().Before(end.deadline):
+		return fail("the command succeeded, but the host has not shut down within the action's timeout; "+
+			"a scheduled shutdown stays in force", ""), nil
 	}
 	return fail("ended before the host has shut down; a scheduled shutdown stays in force", ""), nil
 }
 
-// awaitBoot waits until systemd has started all units. The run fails if a unit has failed that boot does not excuse.
-// Closing stop ends the wait.
-func (a Action) awaitBoot(ctx context.Context, stop <-chan struct{}, boot pendingBoot) Report {
-	for deadline := time.Now().Add(boot.Limit); !hasBootFinished(); {
+// isShutdownComing reports whether a shutdown holds the run. If not, note may describe a shutdown that can still come.
+func (w rebootWatch) isShutdownComing(ctx context.Context, deadline time.Time) (isComing bool, note string, _ error) {
+	if due, isScheduled := w.manager.findScheduledShutdown(w.begin); isScheduled {
+		if !due.After(deadline) || time.Until(due) <= nearShutdownTime {
+			return true, "", nil
+		}
+		note = "a shutdown is scheduled for " + due.UTC().Format(time.RFC3339) +
+			", after the action's timeout, so a rollout does not wait for it\n"
+	}
+	// logind comes first, because it passes a delayed shutdown on to systemd.
+	isDelayed, err := w.manager.isShutdownDelayed(ctx)
+	if isDelayed {
+		return true, "", nil
+	}
+	if err != nil {
+		note += "logind did not answer, so a rollout does not wait for a shutdown that logind delays\n"
+	}
+	state, err := w.manager.readSystemState(ctx)
+	return state.isShuttingDown(), note, err
+}
+
+// planBoot decides which units the next agent checks. The command may have disabled or removed a service.
+func (w rebootWatch) planBoot(ctx context.Context, deadline time.Time) (*pendingBoot, error) {
+	if w.listErr != nil {
+		return nil, w.listErr
+	}
+	broken := w.action.readBrokenUnits()
+	candidates := slices.Concat(w.units.running, broken.services)
+	slices.Sort(candidates)
+	services, err := w.manager.selectBootServices(ctx, slices.Compact(candidates))
+	if err != nil {
+		return nil, err
+	}
+	excused := slices.DeleteFunc(slices.Clone(w.units.failed), func(unit string) bool {
+		return slices.Contains(broken.failed, unit) || slices.Contains(services, unit)
+	})
+	return &pendingBoot{Limit: deadline.Sub(w.begin), ExcusedUnits: excused, Services: services}, nil
+}
+
+// errBootUnfinished is returned if a boot takes longer than pendingBoot.Limit.
+var errBootUnfinished = errors.New("its boot has not finished within the action's timeout")
+
+// awaitBoot waits until systemd has started all units, and the services are back. The run also fails if a unit has
+// failed that boot does not excuse. Closing stop ends the wait.
+func (a Action) awaitBoot(ctx context.Context, stop <-chan struct{}, manager *systemd, boot pendingBoot) Report {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
 		select {
 		case <-stop:
-			return Report{Outcome: NotCompleted(ErrCancelled.Error())}
-		default:
+			cancel(ErrCancelled)
+		case <-ctx.Done():
 		}
-		if time.Now().After(deadline) {
-			return Report{Outcome: NotCompleted("the host is back, but its boot has not finished"), Ending: TimedOut}
-		}
-		if !retry.Sleep(ctx, bootPollInterval) {
-			return Report{Outcome: NotCompleted("the agent is stopping"), Ending: Interrupted}
-		}
-	}
-	failed, err := listFailedUnits()
-	if err != nil {
+	}()
+	// If this wait ends early, the next run checks the services.
+	a.storeBrokenUnits(brokenUnits{services: boot.Services, failed: a.readBrokenUnits().failed})
+	broken, err := manager.judgeBoot(ctx, boot)
+	switch {
+	case err == nil:
+	case context.Cause(ctx) == ErrCancelled:
+		return Report{Outcome: NotCompleted(ErrCancelled.Error())}
+	case ctx.Err() != nil:
+		return Report{Outcome: NotCompleted("the agent is stopping"), Ending: Interrupted}
+	case errors.Is(err, errBootUnfinished):
 		return Report{Outcome: NotCompleted("the host is back, but " + err.Error())}
+	default:
+		return Report{Outcome: NotCompleted("the host is back, but " + err.Error()), Ending: Unknown}
 	}
-	broken := slices.DeleteFunc(failed, func(unit string) bool { return slices.Contains(boot.ExcusedUnits, unit) })
 	a.storeBrokenUnits(broken)
-	if len(broken) > 0 {
-		return Report{Outcome: NotCompleted("the host is back, but these units have failed: " + formatUnits(broken))}
+	if !broken.isEmpty() {
+		return Report{Outcome: NotCompleted("the host is back, but " + broken.describe(""))}
 	}
 	return Report{}
 }
 
-// checkBrokenUnits returns an error while a unit is failed that an earlier reboot by this action has broken. Otherwise
-// a repeated rollout would pass this host if the command reboots only when necessary.
-func (a Action) checkBrokenUnits() error {
-	broken := a.readBrokenUnits()
-	if len(broken) == 0 {
-		return nil
+// judgeBoot waits for the end of the boot and for its services, and returns the units that the reboot has broken.
+func (s *systemd) judgeBoot(ctx context.Context, boot pendingBoot) (brokenUnits, error) {
+	for deadline := time.Now().Add(boot.Limit); ; {
+		state, err := s.readSystemState(ctx)
+		if err != nil {
+			return brokenUnits{}, err
+		}
+		if state.hasBooted() {
+			break
+		}
+		if time.Now().After(deadline) {
+			return brokenUnits{}, errBootUnfinished
+		}
+		if !retry.Sleep(ctx, questionPause) {
+			return brokenUnits{}, ctx.Err()
+		}
 	}
-	failed, err := listFailedUnits()
-	if err != nil {
-		return err
-	}
-	broken = slices.DeleteFunc(broken, func(unit string) bool { return !slices.Contains(failed, unit) })
-	a.storeBrokenUnits(broken)
-	if len(broken) > 0 {
-		return fmt.Errorf("these units have been failed since the last reboot: %s; "+
-			"start them, or run systemctl reset-failed", formatUnits(broken))
-	}
-	return nil
-}
-
-func formatUnits(units []string) string { return scalar.JoinAtMost(units, ", ", maxNamedUnits) }
-
-// brokenUnitsPath returns the file that lists the units which have failed after the action's latest reboot.
-func (a Action) brokenUnitsPath() string { return strings.TrimSuffix(a.LockFile, ".lock") + ".units" }
-
-func (a Action) readBrokenUnits() []string {
-	text, _ := os.ReadFile(a.brokenUnitsPath()) // usually missing
-	return strings.Fields(string(text))
-}
-
-// storeBrokenUnits ignores errors, because the current run reports the units anyway.
-func (a Action) storeBrokenUnits(units []string) {
-	if len(units) == 0 {
-		_ = os.Remove(a.brokenUnitsPath())
-		return
-	}
-	_ = os.WriteFile(a.brokenUnitsPath(), []byte(strings.Join(units, "\n")+"\n"), 0o600)
+	isNew := func(unit string) bool { return !slices.Contains(boot.ExcusedUnits, unit) }
+	return s.findBrokenUnits(ctx, boot.Services, returnTime, isNew)
 }
