@@ -13,8 +13,8 @@ func (h hosts) moveHost(name, to string) {
 		"ip addr del %s/24 dev eth0; systemctl start secgossip", to, addresses[name]))
 }
 
-// awaitOnLaptop repeats a line on the laptop until it succeeds.
-func (h hosts) awaitOnLaptop(line string) {
+// repeatOnLaptop repeats a line on the laptop until it succeeds.
+func (h hosts) repeatOnLaptop(line string) {
 	h["laptop"].T.Helper()
 	h.onLaptop(0, "for i in $(seq 60); do "+line+" >/dev/null 2>&1 && break; sleep 1; done; "+line)
 }
@@ -34,7 +34,7 @@ func TestEachKeeperMovesAndThenWorksAlone(t *testing.T) {
 	} {
 		h.onLaptop(0, "secgossip status", "All is well")
 		h.moveHost(move.keeper, move.to)
-		h.awaitOnLaptop(fmt.Sprintf("secgossip members --status alive | grep '%s *%s:'", move.keeper, move.to))
+		h.repeatOnLaptop(fmt.Sprintf("secgossip members --status alive | grep '%s *%s:'", move.keeper, move.to))
 		h.onLaptop(5, "secgossip agents 2>&1", move.keeper+" is alive")
 		status := h.onLaptop(1, "secgossip status 2>&1")
 		hint := regexp.MustCompile("run `(secgossip agents add .*?)` and `(secgossip agents remove .*?)`")
@@ -56,8 +56,8 @@ func TestEachKeeperMovesAndThenWorksAlone(t *testing.T) {
 		h.onLaptop(0, fmt.Sprintf(pipeline, client, move.guest)+" 2>&1", move.guest+": done")
 
 		h[move.other].MustRun("systemctl", "start", "secgossip")
-		h.awaitOnLaptop(fmt.Sprintf("secgossip members --status alive | grep %s", move.other))
-		h.awaitOnLaptop("secgossip status")
+		h.repeatOnLaptop(fmt.Sprintf("secgossip members --status alive | grep %s", move.other))
+		h.repeatOnLaptop("secgossip status")
 	}
 
 	// Behind NAT, a keeper does not know its new address. The command in the error corrects it.
