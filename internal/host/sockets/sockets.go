@@ -1,5 +1,6 @@
 // Package sockets opens TCP and UDP sockets that work on IPv4-only, IPv6-only and dual-stack hosts. It limits
-// the TCP segment size, so that connections also work through tunnels with a small MTU.
+// the TCP segment size, so that connections also work through tunnels with a small MTU. On a far link,
+// [GatherWrites] saves packets.
 package sockets
 
 import (

@@ -11,6 +11,9 @@ import (
 // limitSegments does nothing on this system. Agents run on Linux, and their limit applies to both ends of a connection.
 func limitSegments(_, _ string, _ syscall.RawConn) error { return nil }
 
+// readSendState returns false, so GatherWrites relies on its own measurement.
+func readSendState(*net.TCPConn) (state sendState, isKnown bool) { return sendState{}, false }
+
 // listAddrsByIoctl returns nil, because only Linux needs netlink.
 func listAddrsByIoctl() []net.Addr { return nil }
 
