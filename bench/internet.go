@@ -4,17 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
 const (
@@ -45,32 +41,9 @@ var farRows = []string{
 // A farMeasurement returns the cells of a cluster under its condition. After an error, it returns the cells so far.
 type farMeasurement func(context.Context, system, *router) (cells []string, err error)
 
-// measureInternet runs this program again in an empty network namespace, where it calls compareFarClusters. So the
-// routers leave the network of this machine unchanged. The programs are secgossip, Serf and an optional former commit.
-func measureInternet(ctx context.Context, programs []*program) error {
-	if reason := lab.WhyNoNetworks(ctx); reason != "" {
-		fmt.Printf("Skipped the part internet: %s\n\n", reason)
-		return nil
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	command := exec.CommandContext(ctx, "unshare", "--net", self, "-bin", programs[0].bin, "-far-serf", programs[1].bin)
-	if len(programs) > 2 {
-		command.Args = append(command.Args, "-former", programs[2].name, "-far-former", programs[2].bin)
-	}
-	command.Stdout, command.Stderr = os.Stdout, os.Stderr
-	command.Cancel = func() error { return command.Process.Signal(os.Interrupt) } // so that it removes its hosts
-	return command.Run()
-}
-
 // compareFarClusters measures one condition after the other, and prints a table. All conditions at once would overload
 // a small machine. After an interrupt, the table has the turns so far.
 func compareFarClusters(ctx context.Context, builds []*program, serfBin string) error {
-	if addresses, err := net.InterfaceAddrs(); err != nil || len(addresses) > 0 {
-		return errors.Join(err, errors.New("-far-serf needs an empty network namespace: use -parts internet"))
-	}
 	serfWith := func(profile string) *program {
 		return &program{name: "Serf, " + profile, start: func(want setup) (system, error) {
 			want.serfProfile = profile

@@ -23,12 +23,15 @@ func newSecgossip(ctx context.Context, name, bin string) *program {
 	return &program{name, bin, start, measureSize(bin)}
 }
 
+// serfName is the name of Serf's program in tables.
+const serfName = "Serf"
+
 // buildSerf builds Serf's program in folder, from the module that go.mod names.
 func buildSerf(ctx context.Context, folder string) (*program, error) {
 	bin := filepath.Join(folder, "serf")
 	err := runTool(ctx, ".", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin, "github.com/hashicorp/serf/cmd/serf")
 	start := func(want setup) (system, error) { return startSerf(ctx, bin, filepath.Join(folder, rand.Text()), want) }
-	return &program{"Serf", bin, start, measureSize(bin)}, err
+	return &program{serfName, bin, start, measureSize(bin)}, err
 }
 
 // buildCommit builds a commit of this repository in folder, with the Makefile of that commit.

@@ -27,6 +27,9 @@ const (
 
 	// maxPacketsInFlight limits the packets from one host to another host. Further packets are dropped.
 	maxPacketsInFlight = 1024
+
+	// nearRoundTrip is the round trip between hosts in neighboring data centers.
+	nearRoundTrip = 20 * time.Millisecond
 )
 
 // condition describes the faults of a cluster and its links.
@@ -37,11 +40,14 @@ type condition struct {
 	hasSlowHost  bool // see slowDown
 	isSplit      bool // each half of the hosts reaches only itself
 	isClientFar  bool // the clients have the delay and the loss of a host
+
+	// If clientRoundTrip is not 0, only the clients have that round trip and the loss. Hosts have nearRoundTrip.
+	clientRoundTrip time.Duration
 }
 
 // router connects network namespaces through TUN devices, with round trips of 200 to 300 ms. It forwards IP packets, so
 // TCP handshakes and retransmissions take their real time. It needs no netem, which some kernels lack. The clients in
-// this process reach each host without delay or loss, unless the condition has isClientFar.
+// this process reach each host without delay or loss, unless the condition specifies otherwise.
 type router struct {
 	subnet    int
 	network   *lab.Network
@@ -90,25 +96,44 @@ func (r *router) placeAgent(host int) (prefix []string, gossip, rpc string) {
 }
 
 func (r *router) addPort(ctx context.Context, port int) error {
-	name := fmt.Sprintf("far%d-%d", r.subnet, port)
+	name := r.deviceName(port)
 	device, err := openTUN(name)
 	if err != nil {
 		return fmt.Errorf("creating a TUN device: %w", err)
 	}
 	r.devices = append(r.devices, device)
-	var commands []string
-	selector := ""
 	if port < farHosts {
 		host, err := r.network.Add(ctx)
 		if err != nil {
 			return err
 		}
-		r.hosts, selector = append(r.hosts, host), "-n "+host.Name
-		commands = append(commands, "link set "+name+" netns "+host.Name)
+		r.hosts = append(r.hosts, host)
+		if err := runTool(ctx, ".", "ip", "link", "set", name, "netns", host.Name); err != nil {
+			return err
+		}
 	}
-	for _, command := range append(commands,
-		fmt.Sprintf("%s addr add %s/28 dev %s", selector, r.address(port), name), selector+" link set "+name+" up") {
-		if err := runTool(ctx, ".", "ip", strings.Fields(command)...); err != nil {
+	if err := r.runIP(ctx, port, fmt.Sprintf("addr add %s/28 dev %s", r.address(port), name)); err != nil {
+		return err
+	}
+	return r.runIP(ctx, port, "link set "+name+" up")
+}
+
+func (r *router) deviceName(port int) string { return fmt.Sprintf("far%d-%d", r.subnet, port) }
+
+// runIP runs ip(8) in the network namespace of a port.
+func (r *router) runIP(ctx context.Context, port int, command string) error {
+	if port < farHosts {
+		command = "-n " + r.hosts[port].Name + " " + command
+	}
+	return runTool(ctx, ".", "ip", strings.Fields(command)...)
+}
+
+// useCubic selects the usual congestion control for all ports, whatever the default of this kernel is.
+func (r *router) useCubic(ctx context.Context) error {
+	subnet := netip.PrefixFrom(r.address(0), 28).Masked()
+	for port := range r.devices {
+		route := fmt.Sprintf("route replace %s dev %s congctl cubic", subnet, r.deviceName(port))
+		if err := r.runIP(ctx, port, route); err != nil {
 			return err
 		}
 	}
@@ -155,23 +180,34 @@ func (r *router) forwardPackets(from int) {
 		if !isKnown || packet[0]>>4 != 4 {
 			continue
 		}
-		arrival := time.Now()
-		current, isBetweenHosts := r.condition.Load(), from != farHosts && to != farHosts
-		if isBetweenHosts {
+		if isBetweenHosts(from, to) {
 			r.sentBytes.Add(int64(size))
 		}
-		if isBetweenHosts || current.isClientFar {
-			if current.dropsPacket(from, to, packet[protocolOffset] == unix.IPPROTO_UDP) {
-				continue
-			}
-			roundTrip := time.Duration(200+(from+to)%5*25) * time.Millisecond
-			arrival = arrival.Add(roundTrip / 2)
+		current := r.condition.Load()
+		roundTrip, hasFaults := current.describeLink(from, to)
+		if hasFaults && current.dropsPacket(from, to, packet[protocolOffset] == unix.IPPROTO_UDP) {
+			continue
 		}
 		select {
-		case links[to] <- delayedPacket{slices.Clone(packet[:size]), arrival}:
+		case links[to] <- delayedPacket{slices.Clone(packet[:size]), time.Now().Add(roundTrip / 2)}:
 		default:
 		}
 	}
+}
+
+func isBetweenHosts(from, to int) bool { return from != farHosts && to != farHosts }
+
+// describeLink returns the round trip between two ports, and whether the faults of the condition affect that link.
+func (c *condition) describeLink(from, to int) (roundTrip time.Duration, hasFaults bool) {
+	switch {
+	case c.clientRoundTrip != 0 && isBetweenHosts(from, to):
+		return nearRoundTrip, false
+	case c.clientRoundTrip != 0:
+		return c.clientRoundTrip, true
+	case isBetweenHosts(from, to) || c.isClientFar:
+		return time.Duration(200+(from+to)%5*25) * time.Millisecond, true
+	}
+	return 0, false
 }
 
 func (c *condition) dropsPacket(from, to int, isUDP bool) bool {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -26,7 +28,7 @@ const (
 		"bench:*:65534:65534::/:/bin/sh\n"
 )
 
-// sshHosts is a group of sshd processes on loopback, each with an open connection of a client. They run without PAM.
+// sshHosts is a group of sshd processes, each with an open connection of a client. They run without PAM.
 type sshHosts struct {
 	folder    string
 	names     []string
@@ -53,6 +55,10 @@ type sshSetup struct {
 
 	environment func(host int) string       // returns the value of SetEnv; may be nil
 	route       func(port int) (int, error) // returns the port that leads to a server's port; may be nil
+
+	// prefix is the wrapper command for the network namespace that has address. Without them, servers use loopback.
+	prefix  []string
+	address string
 }
 
 func startSSHHosts(ctx context.Context, setup sshSetup) (_ *sshHosts, err error) {
@@ -68,13 +74,14 @@ func startSSHHosts(ctx context.Context, setup sshSetup) (_ *sshHosts, err error)
 	if err := h.writeFiles(ctx); err != nil {
 		return nil, err
 	}
+	setup.address = cmp.Or(setup.address, "127.0.0.1")
 	config := ""
 	for i := range setup.count {
 		options := []string{"AllowUsers " + setup.user}
 		if setup.environment != nil {
 			options = append(options, "SetEnv "+setup.environment(i))
 		}
-		port, err := h.startServer(options)
+		port, err := h.startServer(setup, options)
 		if err == nil && setup.route != nil {
 			port, err = setup.route(port)
 		}
@@ -84,7 +91,7 @@ func startSSHHosts(ctx context.Context, setup sshSetup) (_ *sshHosts, err error)
 		h.names = append(h.names, fmt.Sprintf("web-%d", i+1))
 		config += fmt.Sprintf("Host %s\nPort %d\n", h.names[i], port)
 	}
-	config += "Host *\nHostName 127.0.0.1\nHostKeyAlias bench\nBatchMode yes\nIdentitiesOnly yes\n" +
+	config += "Host *\nHostName " + setup.address + "\nHostKeyAlias bench\nBatchMode yes\nIdentitiesOnly yes\n" +
 		fmt.Sprintf("User %s\nIdentityFile %s\nUserKnownHostsFile %s\n", setup.user, h.path("user"), h.path("known"))
 	err = errors.Join(
 		h.write("hosts", strings.Join(h.names, "\n")+"\n", 0o644), h.write("config", config, 0o644),
@@ -131,22 +138,23 @@ func (h *sshHosts) start(args ...string) error {
 }
 
 // startServer starts an sshd on a free port.
-func (h *sshHosts) startServer(options []string) (port int, err error) {
+func (h *sshHosts) startServer(setup sshSetup, options []string) (port int, err error) {
 	probe, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
 	}
 	probe.Close()
-	args := []string{"unshare", "--mount", "sh", "-c", sshdPrelude, h.path("passwd")}
+	port = probe.Addr().(*net.TCPAddr).Port
+	args := slices.Concat(setup.prefix, []string{"unshare", "--mount", "sh", "-c", sshdPrelude, h.path("passwd")})
 	args = append(args, sshdProgram, "-D", "-E", h.path("log"), "-f", os.DevNull, "-h", h.path("host"))
 	for _, option := range append(options,
-		"ListenAddress "+probe.Addr().String(), "AuthorizedKeysFile "+h.path("user.pub"),
+		fmt.Sprintf("ListenAddress %s:%d", setup.address, port), "AuthorizedKeysFile "+h.path("user.pub"),
 		"StrictModes no", "PidFile none", "UsePAM no", "PasswordAuthentication no", "DisableForwarding yes",
-		"Subsystem sftp internal-sftp",
+		"Subsystem sftp internal-sftp", "MaxStartups 100",
 	) {
 		args = append(args, "-o", option)
 	}
-	return probe.Addr().(*net.TCPAddr).Port, h.start(args...)
+	return port, h.start(args...)
 }
 
 // openConnection waits for the sshd of a host, and starts the ssh process that keeps a connection open.
