@@ -31,15 +31,11 @@ func (l *listener) giveDeadSocket(c *call, kind RefusalKinds) *answer {
 		defer unix.Close(pair[0])
 	}
 	request := addFDRequest{id: c.id, source: uint32(pair[0]), flags: uint32(flags & unix.SOCK_CLOEXEC)}
-	for {
-		switch fd, errno := l.ioctl(unix.SECCOMP_IOCTL_NOTIF_ADDFD, unsafe.Pointer(&request)); errno {
-		case 0:
-			return &answer{value: int64(fd)}
-		case unix.EINTR: // the signal was for the agent, and the caller is still waiting
-		default:
-			return failCall(errno)
-		}
+	fd, errno := l.ioctl(unix.SECCOMP_IOCTL_NOTIF_ADDFD, unsafe.Pointer(&request))
+	if errno != 0 {
+		return failCall(errno)
 	}
+	return &answer{value: int64(fd)}
 }
 
 // watchSocket keeps a dead socket of a run that may use the network. The filter of such a run allows an address such as

@@ -3,6 +3,8 @@ package sandbox
 import (
 	"os"
 	"sync"
+	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -91,13 +93,8 @@ func (l *listener) receive() (c call, ok bool) {
 	if err != nil {
 		return c, false
 	}
-	hasCall := func(fd uintptr) bool {
-		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-		_, err := poll(ready, 0)
-		return err == nil && ready[0].Revents&unix.POLLIN != 0
-	}
-	for conn.Read(hasCall) == nil { // without a waiting call, the ioctl would block forever
-		_, errno := l.ioctl(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&c))
+	for awaitCall(conn, pollListener) { // without a waiting call, the ioctl would block forever
+		_, errno := l.ioctlOnce(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&c))
 		// ENOENT means that the caller has exited or was interrupted.
 		if errno != unix.EINTR && errno != unix.ENOENT {
 			return c, errno == 0
@@ -106,7 +103,48 @@ func (l *listener) receive() (c call, ok bool) {
 	return c, false
 }
 
+// listenerPollTime limits a wait that the closing of the listener cannot interrupt.
+const listenerPollTime = 10 * time.Millisecond
+
+// awaitCall waits until the listener has a call. It returns false if the listener is closed.
+//
+// The kernel reports POLLERR if a signal has interrupted its wait for the listener's lock. A call may be waiting then,
+// and no other wakeup follows. If Go's poller has received that error, Read fails until the next call.
+func awaitCall(conn syscall.RawConn, pollEvents func(fd uintptr, timeout time.Duration) int16) bool {
+	var events int16
+	for events&unix.POLLIN == 0 {
+		err := conn.Read(func(fd uintptr) bool {
+			events = pollEvents(fd, 0)
+			return events&(unix.POLLIN|unix.POLLERR) != 0
+		})
+		if err != nil && conn.Control(func(fd uintptr) { events = pollEvents(fd, listenerPollTime) }) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// pollListener returns the events of the listener.
+func pollListener(fd uintptr, timeout time.Duration) int16 {
+	ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+	_, _ = poll(ready, timeout) // an error leaves no event
+	return ready[0].Revents
+}
+
+// ioctl calls ioctlOnce until no signal interrupts it. The signal was for the agent, so the caller is still waiting.
 func (l *listener) ioctl(request uintptr, data unsafe.Pointer) (result uintptr, errno unix.Errno) {
+	return retryAfterSignal(func() (uintptr, unix.Errno) { return l.ioctlOnce(request, data) })
+}
+
+func retryAfterSignal(attempt func() (uintptr, unix.Errno)) (uintptr, unix.Errno) {
+	for {
+		if result, errno := attempt(); errno != unix.EINTR {
+			return result, errno
+		}
+	}
+}
+
+func (l *listener) ioctlOnce(request uintptr, data unsafe.Pointer) (result uintptr, errno unix.Errno) {
 	conn, err := l.file.SyscallConn()
 	if err != nil {
 		return 0, unix.EBADF
