@@ -46,6 +46,15 @@ func NewImportSerfCmd(e *cli.Env) *cobra.Command {
 	return cmd
 }
 
+// sandboxRemark returns the remark that each import gets, because Serf's flags can add handlers to those of its files.
+func sandboxRemark() config.Remark {
+	return config.Remark{
+		Setting: "handlers",
+		NextStep: "imported handlers run without root, in a sandbox. Work that needs root, such as restarting a " +
+			"service, requires an action; see docs/guides/actions.md",
+	}
+}
+
 func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	home, err := e.Home()
 	if err != nil {
@@ -64,11 +73,11 @@ func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", session.ErrUsage, err)
 	}
-	view := importView{File: out, Remarks: []remarkView{}}
+	view := importView{File: out}
 	// escaping keeps each comment on one line
 	comment := func(text string) string { return "# " + term.SafeText(text) + "\n" }
 	text := comment("Serf settings, translated from " + strings.Join(paths, " "))
-	for _, remark := range translated.Remarks {
+	for _, remark := range append(translated.Remarks, sandboxRemark()) {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
 		text += comment(remark.Setting + ": " + remark.NextStep)
 	}
@@ -93,10 +102,7 @@ func importSerf(e *cli.Env, paths []string, out string, besideSerf bool) error {
 	}
 	e.RecordChange("%s was written", view.File)
 	return e.PrintResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "Saved the settings to %s.\n", view.File)
-		if len(view.Remarks) > 0 {
-			fmt.Fprint(w, "\nDifferences from Serf:\n")
-		}
+		fmt.Fprintf(w, "Saved the settings to %s.\n\nDifferences from Serf:\n", view.File)
 		for _, r := range view.Remarks {
 			fmt.Fprintf(w, "  %s: %s\n", term.SafeText(r.Setting), term.SafeText(r.NextStep))
 		}
