@@ -85,3 +85,19 @@ func TestRefusedValueWaitsForAReloadOrASet(t *testing.T) {
 	r.SetValues([]Event{second})
 	awaitRun(second)
 }
+
+func TestRefusedWriteEndsTheRetriesOnlyAfterExitCodeZero(t *testing.T) {
+	skipIfShort(t)
+	closed := write(t, filepath.Join(folder(t), "closed"), "", 0o444)
+	for ending, hasRetry := range map[string]bool{"exit 0": false, "exit 1": true} {
+		results := make(chan Result, 10)
+		spec := valueHandler("cat > " + closed + "; " + ending)
+		r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
+		value := deployValue("v1", 1)
+		r.SetValues([]Event{value})
+		receive(t, results)
+		if got := r.ValueProgress(value); got.Failure == "" || got.NextRun.IsZero() == hasRetry {
+			t.Errorf("%s: got %+v, expected a failure with a next run: %t", ending, got, hasRetry)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
@@ -17,12 +18,17 @@ const (
 	refusedNetwork    Refusal = "network access; set `network: yes`, or use an action"
 	refusedUnixSocket Refusal = "a Unix socket; set `unix-sockets: yes`, or use an action"
 	refusedUserChange Refusal = "su, sudo or runuser; set `user`, or use an action"
+	refusedMount      Refusal = "a disk that an action has mounted; use one action for the whole job"
 
-	// These refusals only withhold an answer.
-	refusedLimit  Refusal = "more resources; raise `memory`, `processes` or `scratch-size`"
+	// These refusals only replace a success. A run that fails by itself may succeed at its next attempt.
 	refusedWrite  Refusal = "a write; use $TMPDIR, or set `writable`"
 	refusedSignal Refusal = "a signal; use an action"
 )
+
+// newLimitRefusal returns the refusal for a limit that a run has reached. It only replaces a success.
+func newLimitRefusal(l limit) Refusal {
+	return Refusal(fmt.Sprintf("more resources; raise `%s`", l.setting))
+}
 
 // ApplyRefusal returns the refusal that fails a run, or "". If the run has exited with 0, the refusal becomes its
 // error, because scripts often take an error for a fact, as in `curl -f URL || echo down`. isAnswer is true for a
@@ -52,24 +58,40 @@ func FindRefusedSocket(refused sandbox.Refusals) Refusal {
 	return ""
 }
 
-// findRefusal implements ApplyRefusal. The kernel does not report refused writes, and a run may quote their error
-// messages from a log. So these messages only withhold an answer.
+// findRefusal implements ApplyRefusal.
 func findRefusal(r sandbox.Result, isAnswer bool) Refusal {
-	stderr := r.Stderr.Bytes()
-	if userChangePattern().Match(stderr) && !r.Refused.Has(sandbox.RefusedUserLookup) {
-		return refusedUserChange // first, because no setting for sockets helps these programs
+	if r.HasMissedMount {
+		return refusedMount
 	}
-	if refusal := FindRefusedSocket(r.Refused); refusal != "" || !isAnswer || !r.HasSucceeded() {
+	if userChangePattern().Match(withoutSudoWarning(r.Stderr)) && !r.Refused.Has(sandbox.RefusedUserLookup) {
+		return refusedUserChange // before the sockets, because no setting for sockets helps these programs
+	}
+	if refusal := FindRefusedSocket(r.Refused); refusal != "" || !r.HasSucceeded() {
 		return refusal
 	}
-	ownErrors := withoutForeignText(r).Stderr
+	if refusal := findIgnoredRefusal(withoutForeignText(r)); refusal != "" {
+		return refusal
+	}
+	// The run may quote this error from a log. That is too little to fail an event, but a query is safe to ask again.
+	if isAnswer && readOnlyErrorPattern().Match(r.Stderr.Bytes()) {
+		return refusedWrite
+	}
+	return ""
+}
+
+// findIgnoredRefusal returns a refused limit, write or signal of a run that has exited with 0, or "". r must be a
+// result of withoutForeignText.
+func findIgnoredRefusal(r sandbox.Result) Refusal {
+	for _, limit := range limits {
+		if limit.isReached(r) {
+			return newLimitRefusal(limit)
+		}
+	}
 	isWrite := func(f refusedFile) bool { return !f.isRead }
 	switch {
-	case r.ReachedLimits != sandbox.ReachedLimits{}:
-		return refusedLimit
-	case readOnlyErrorPattern().Match(stderr), slices.ContainsFunc(findRefusedFiles(ownErrors), isWrite):
+	case readOnlyErrorPattern().Match(r.Stderr.Bytes()), slices.ContainsFunc(findRefusedFiles(r.Stderr), isWrite):
 		return refusedWrite
-	case refusedSignalPattern().Match(ownErrors.Bytes()):
+	case refusedSignalPattern().Match(r.Stderr.Bytes()):
 		return refusedSignal
 	}
 	return ""

@@ -46,6 +46,9 @@ func (*Confinement) Run(context.Context, Run) Result {
 // OmittedGroups returns nil.
 func (*Confinement) OmittedGroups() []string { return nil }
 
+// ListWritableMounts returns nil.
+func (*Confinement) ListWritableMounts() []Mount { return nil }
+
 // Watch returns at once.
 func (*Confinement) Watch(context.Context) {}
 

@@ -63,12 +63,8 @@ func (c *Confinement) suggestCreation(path string) problem.Fix {
 	if c.account.uid == 0 { // no handler runs as root, so its user is missing too
 		owner = "USER"
 	}
-	for _, volatile := range []string{"/run", "/tmp", "/dev/shm"} {
-		if IsPathWithin(path, volatile) {
-			return problem.Do("{}. A reboot may empty {}, so also add the line {} to /etc/tmpfiles.d/handlers.conf, "+
-				"with d in place of f for a folder",
-				suggestInstall(path, owner), volatile, shell.Quote(fmt.Sprintf("f %s - %s", path, owner)))
-		}
+	if FindVolatileFolder(path) != "" {
+		return problem.Do("{}. {}", suggestInstall(path, owner), AdviseTmpfiles(path, owner))
 	}
 	return suggestInstall(path, owner)
 }
