@@ -65,7 +65,7 @@ func TestActionDiffersFromBashOnlyAsExpected(t *testing.T) {
 
 // runInPlainBash returns the exit code and the standard output of the command without the wrapper.
 func runInPlainBash(t *testing.T, a Action) string {
-	cmd := exec.CommandContext(t.Context(), "bash", a.chooseShellOptions(), strings.TrimSpace(a.Line))
+	cmd := exec.CommandContext(t.Context(), "bash", "-ec", strings.TrimSpace(a.Line))
 	cmd.Env = newEnvironment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // `kill 0` must not reach this test
 	output, err := cmd.Output()

@@ -95,7 +95,7 @@ func TestJobKeepsItsOutputUntilTheGuardKillsIt(t *testing.T) {
 // Threat L14. The gate gets no line if the agent is killed before the guard has the process id.
 func TestCommandStartsOnlyAfterItsGateOpens(t *testing.T) {
 	for input, want := range map[string]string{"": "", "\n": "started\n"} {
-		cmd := newShellCommand(t.Context(), "/bin/sh", "-c")
+		cmd := newShellCommand(t.Context(), "/bin/sh")
 		cmd.Env = append(cmd.Env, cmdline.FormatVariable("", "echo started"))
 		cmd.Stdin = strings.NewReader(input)
 		if got, err := cmd.CombinedOutput(); string(got) != want {

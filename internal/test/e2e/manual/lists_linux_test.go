@@ -41,7 +41,7 @@ func TestListIsWrittenWhileItsProxyIsStopped(t *testing.T) {
 		m.Write("etc/systemd/system/"+name+".service", "[Service]\nExecStart=/usr/bin/sleep infinity\nExecReload=/usr/bin/true\n", 0o644)
 		m.MustRun("mkdir", "-p", "/etc/"+name)
 		m.MustRun("systemctl", "daemon-reload")
-		out, err := m.Run("sh", "-c", readAction(t, name))
+		out, err := m.Run("sh", "-ec", readAction(t, name))
 		if err != nil {
 			t.Errorf("the action for %s, which is stopped: %v: %s", name, err, out)
 		}
@@ -55,7 +55,7 @@ func TestHostsRecipeKeepsTheLinesOfOtherSoftware(t *testing.T) {
 	m := newListHost(t)
 	const others = "127.0.0.1 localhost\n192.0.2.9 database # {name}\n"
 	m.Write("etc/hosts", "192.0.2.1 former.cluster.internal # secgossip\n"+others, 0o644)
-	m.MustRun("sh", "-c", readAction(t, "names"))
+	m.MustRun("sh", "-ec", readAction(t, "names"))
 	want := others + addresses["web-1"] + " web-1.cluster.internal # secgossip"
 	if got := m.MustRun("cat", "/etc/hosts"); got != want {
 		t.Errorf("/etc/hosts is %q, want %q", got, want)
@@ -69,11 +69,11 @@ func TestNginxAcceptsTheListWithoutHosts(t *testing.T) {
 	m := newListHost(t)
 	proxy := blockAfter(t, "/etc/nginx/conf.d/web.conf")
 	m.Write("etc/nginx/nginx.conf", "pid /run/nginx.pid;\nevents {}\nhttp {\n"+proxy+"\n}\n", 0o644)
-	m.MustRun("sh", "-c", readAction(t, "nginx"))
+	m.MustRun("sh", "-ec", readAction(t, "nginx"))
 	m.MustRun("sh", "-c", "mkdir -p /var/log/nginx /var/lib/nginx && systemctl start nginx")
 
 	m.MustRun("secgossip", "tags", "--set", "role=drained")
-	m.MustRun("sh", "-c", readAction(t, "nginx"))
+	m.MustRun("sh", "-ec", readAction(t, "nginx"))
 	if list := m.MustRun("cat", "/etc/nginx/web.hosts"); strings.Contains(list, addresses["web-1"]) {
 		t.Errorf("got the list %q, want it without the drained host", list)
 	}
