@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
@@ -22,8 +23,10 @@ func Check(home homedir.Home, chosen settings.Settings, programs []settings.Fold
 	r := &Runner{
 		home: home, stateDir: home.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler),
 	}
+	// settings.Values.CheckEmptyValues reports these mistakes, with their file and line.
+	specs := slices.DeleteFunc(slices.Clone(chosen.Handlers), func(s handler.Spec) bool { return s.Mistake != "" })
 	config := handler.Config{
-		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults,
+		Specs: specs, Settings: chosen.HandlerDefaults,
 		Private: r.privatePaths(chosen), AgentHome: string(home),
 	}
 	handlers, err := handler.New(config)

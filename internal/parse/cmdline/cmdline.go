@@ -15,15 +15,19 @@ const MaxLine = 16 << 10
 
 // Parse returns the syntax tree of a command line.
 func Parse(line string) (*syntax.File, error) {
+	if file, err := parseAs(syntax.LangPOSIX, line); err == nil {
+		return file, nil
+	}
+	// On some systems /bin/sh is bash, which accepts more than POSIX syntax.
+	return parseAs(syntax.LangBash, line)
+}
+
+func parseAs(language syntax.LangVariant, line string) (*syntax.File, error) {
 	if len(line) > MaxLine {
 		return nil, fmt.Errorf("the command line is too long (%d bytes, limit %d); move it into a script",
 			len(line), MaxLine)
 	}
-	// On some systems /bin/sh is bash, which accepts more than POSIX syntax.
-	file, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(line), "")
-	if err != nil {
-		file, err = syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(line), "")
-	}
+	file, err := syntax.NewParser(syntax.Variant(language)).Parse(strings.NewReader(line), "")
 	if err != nil {
 		return nil, fmt.Errorf("invalid shell syntax: %w", err)
 	}

@@ -24,24 +24,13 @@ func HasUncheckedPipe(line string) bool {
 			exemptSearches(condition, isExempt)
 		}
 		if command, ok := node.(syntax.Command); ok {
-			hasChosen = hasChosen || slices.Contains(listOptions(command), "pipefail")
+			options := listOptions(command)
+			hasChosen = hasChosen || slices.Contains(options, "-pipefail") || slices.Contains(options, "+pipefail")
 			isUnchecked = isUnchecked || (isPipe(command) && !isExempt[command] && !hasChosen)
 		}
 		return true
 	})
 	return isUnchecked
-}
-
-// HasUncheckedSequence reports whether a single line has `;` between its commands, but neither `set -e` nor `set +e`.
-// A `set` before the semicolon does not count, because it cannot fail.
-func HasUncheckedSequence(line string) bool {
-	file, err := Parse(line)
-	if err != nil || strings.Contains(line, "\n") || len(file.Stmts) == 0 {
-		return false
-	}
-	hasChosen := func(stmt *syntax.Stmt) bool { return slices.Contains(listOptions(stmt.Cmd), "errexit") }
-	mayFail := func(stmt *syntax.Stmt) bool { return !stmt.Background && programOf(stmt.Cmd) != "set" }
-	return slices.ContainsFunc(file.Stmts[:len(file.Stmts)-1], mayFail) && !slices.ContainsFunc(file.Stmts, hasChosen)
 }
 
 // listConditions returns the statements whose exit code the node tests.
@@ -93,8 +82,8 @@ func programOf(command syntax.Command) string {
 	return ""
 }
 
-// listOptions returns the long names of the options that a `set` command turns on or off. The only short option in
-// the result is -e.
+// listOptions returns the long names of the options that a `set` command changes, each after its sign, as in
+// "+errexit". The only short option in the result is -e.
 func listOptions(command syntax.Command) (names []string) {
 	if programOf(command) != "set" {
 		return nil
@@ -105,11 +94,11 @@ func listOptions(command syntax.Command) (names []string) {
 			break
 		}
 		if strings.Contains(flags, "e") {
-			names = append(names, "errexit")
+			names = append(names, flags[:1]+"errexit")
 		}
 		if strings.Contains(flags, "o") && len(words) > 1 {
 			words = words[1:]
-			names = append(names, words[0].Lit())
+			names = append(names, flags[:1]+words[0].Lit())
 		}
 	}
 	return names

@@ -44,21 +44,12 @@ func TestUncheckedPipe(t *testing.T) {
 	}
 }
 
-func TestUncheckedSequence(t *testing.T) {
-	for line, expected := range map[string]bool{
-		"cd /srv; make": true, "set -u; a; b": true, "a; b # set -e": true, "set -- -e; a; b": true,
-		"set -e; a; b": false, "set +e; a; b": false, "set -o errexit; a; b": false, "set -o pipefail; a | b": false,
-		"a; b\nc": false, "a && b;": false, "a & b": false, "if a; then b; fi": false, "echo 'a; b'": false, "": false,
-	} {
-		if got := HasUncheckedSequence(line); got != expected {
-			t.Errorf("%q: got %t, expected %t", line, got, expected)
-		}
-	}
-}
-
 // checkChoiceIsAccepted follows the hints about both mistakes.
 func checkChoiceIsAccepted(t *testing.T, line string) {
-	if HasUncheckedPipe("set -o pipefail\n"+line) || HasUncheckedSequence("set -e; "+line) {
+	if lines := strings.Count(line, "\n") + 1; FindUncheckedList(line) > lines {
+		t.Errorf("%q: got line %d, expected at most %d", line, FindUncheckedList(line), lines)
+	}
+	if HasUncheckedPipe("set -o pipefail\n"+line) || FindUncheckedList("set +e\n"+line) != 0 {
 		t.Errorf("%q: got a refusal after the author's choice, expected none", line)
 	}
 }

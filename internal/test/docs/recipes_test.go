@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"regexp"
@@ -17,6 +18,7 @@ var jobsPattern = regexp.MustCompile(`(?m)^( *)((?:actions|handlers):.*\n(?:(?: 
 // The laptop refuses likely mistakes in jobs. No recipe, example, help text or hint may have one.
 func TestApplyAcceptsOurOwnJobs(t *testing.T) {
 	tree, count := os.DirFS("../../.."), 0
+	all := make(map[string][]byte) // a reader may give all of our jobs to one host
 	isOurs := regexp.MustCompile(`^(?:README|docs/|examples/|packaging/|cmd/|handler/|internal/).*\.(?:md|txt|yaml|go)$`)
 	err := fs.WalkDir(tree, ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !isOurs.MatchString(path) || strings.Contains(path, "test") {
@@ -25,7 +27,9 @@ func TestApplyAcceptsOurOwnJobs(t *testing.T) {
 		text, err := fs.ReadFile(tree, path)
 		for _, match := range jobsPattern.FindAllStringSubmatch(string(text), -1) {
 			count++
-			if err := settings.CheckJobs(path+".yaml", []byte(match[1]+match[2]+match[3])); err != nil {
+			jobs := []byte(match[1] + match[2] + match[3])
+			all[fmt.Sprintf("%s-%d.yaml", path, count)] = jobs
+			if err := settings.CheckJobs(path+".yaml", jobs); err != nil {
 				t.Errorf("got %v, expected no refusal of:\n%s", err, match[0])
 			}
 		}
@@ -33,5 +37,8 @@ func TestApplyAcceptsOurOwnJobs(t *testing.T) {
 	})
 	if err != nil || count == 0 {
 		t.Errorf("found %d jobs (%v), expected some", count, err)
+	}
+	if err := settings.CheckQueries(all, nil); err != nil {
+		t.Errorf("got %v, expected no two jobs for one query", err)
 	}
 }

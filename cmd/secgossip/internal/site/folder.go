@@ -93,9 +93,9 @@ func ReadFolder(root string) (files []File, notes []string, err error) {
 	return files, append(notes, listFileNotes(files)...), errors.Join(checkFiles(files), checkJobs(root, files))
 }
 
-// checkJobs returns the errors of settings.CheckJobs for the files in the folder root.
+// checkJobs returns the errors of settings.CheckJobs and checkQueries for the files in the folder root.
 func checkJobs(root string, files []File) error {
-	var mistakes []error
+	mistakes := []error{Contents{root: files}.checkQueries([]string{root})}
 	for _, f := range listSettingsFiles(files) {
 		mistakes = append(mistakes, settings.CheckJobs(filepath.Join(root, f.Name), f.Content))
 	}

@@ -134,15 +134,21 @@ func TestFileNameMayLookLikeACommandOfACISystem(t *testing.T) {
 func TestLaptopRefusesLikelyMistakesInJobs(t *testing.T) {
 	const action = "actions:\n  a:\n    on: user:a\n    user: root\n    run: |\n      "
 	for text, expected := range map[string]string{
-		action + "dump | gzip\n":                        "line 2: actions: \"a\": the shell ignores",
-		action + "set -o pipefail\n      dump | gzip\n": "",
-		action + "cd /srv; make\n":                      "`set -e;`",
-		action + "set -e; cd /srv; make\n":              "",
-		action + "cd /srv; make\n      make install\n":  "",
-		"actions: {a: dump | gzip}":                     "give the action a `user`",
-		"handlers: [{name: a, run: cat}]":               "without `on`",
-		"handlers: [{name: a, on: '*', run: a | b; c}]": "",
-		"handlers: [{name: a}, {run: cat}]":             "",
+		action + "dump | gzip\n":                                      "line 2: actions: \"a\": the shell ignores",
+		action + "set -o pipefail\n      dump | gzip\n":               "",
+		action + "cd /srv; make\n":                                    "",
+		action + "cd /srv && make\n":                                  "",
+		action + "cd /srv && make\n      make install\n":              "left of `&&`",
+		action + "if cd /srv; then make; fi\n      make install\n":    "",
+		"actions: {a: cd /srv && make; make install}":                 "left of `&&`",
+		action + "make\n    max-hosts:\n":                             "max-hosts: the value is missing",
+		"handlers: [{on: query:a, run: cat}, {on: query:a, run: id}]": "both answer the query",
+		"event-handler: [cat, query:a=cat, query:a=id]":               "",
+		action + "cd /srv; make\n      make install\n":                "",
+		"actions: {a: dump | gzip}":                                   "give the action a `user`",
+		"handlers: [{name: a, run: cat}]":                             "without `on`",
+		"handlers: [{name: a, on: '*', run: a | b; c}]":               "",
+		"handlers: [{name: a}, {run: cat}]":                           "without `on`",
 	} {
 		root := t.TempDir()
 		writeFiles(t, root, "config.d/a.yaml", text)

@@ -1,7 +1,9 @@
 package site
 
 import (
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -19,6 +21,27 @@ func TestMistakeNamesTheFileInAFolderOfThatHost(t *testing.T) {
 	} {
 		if got := filepath.ToSlash(contents.DescribeMistakes(host, mistakes)); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestLaptopRefusesTwoJobsForAQueryOnOneHost(t *testing.T) {
+	const check = "actions: {%s: {on: query:up, user: root, run: id}}"
+	contents := Contents{
+		"all": {{"config.d/all.yaml", fmt.Appendf(nil, check, "disk")}},
+		"web": {{"config.d/web.yaml", fmt.Appendf(nil, check, "web")}},
+		"db":  {{"handlers/query-up", []byte(script)}},
+		"ci":  {{"handlers/up", []byte(script)}},
+	}
+	for folders, expected := range map[string]string{
+		"all web": `"actions/disk" and "actions/web" both answer the query "up"`,
+		"all db":  `"handlers/query-up" and "actions/disk" both answer the query "up"`,
+		"all ci":  "<nil>",
+		"web":     "<nil>",
+	} {
+		err := contents.checkHost(Host{Node: "a", Folders: strings.Fields(folders)})
+		if !strings.Contains(fmt.Sprint(err), expected) {
+			t.Errorf("%s: got %v, expected %q", folders, err, expected)
 		}
 	}
 }
