@@ -24,14 +24,14 @@ func TestTimeoutOfBuiltinQueriesGrowsWithTheCluster(t *testing.T) {
 		"limit of the client":    {4096, 10 * second, time.Hour, false, false, 8 * second},
 		"patient client":         {4096, time.Minute, time.Hour, false, false, 25 * second},
 		"deadline of the caller": {1000, 10 * second, 5 * second, false, false, 4 * second},
-		"held query":             {1000, time.Hour, time.Hour, true, false, outcome.HoldTimeout},
+		"held query":             {1000, time.Hour, time.Hour, true, false, question.HoldTimeout},
 		"chosen by a program":    {1000, 10 * second, time.Hour, false, true, 5 * second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tc.deadline)
 			defer cancel()
 			c := &conversation{client: &Client{Timeout: tc.clientTimeout}, hasFixedTimeout: tc.hasFixedTimeout}
-			req := question.Outcome{IDs: []outcome.ID{{1}}, IsHeld: tc.isHeld}.Request()
+			req := question.Report{IDs: []outcome.ID{{1}}, IsHeld: tc.isHeld}.Request()
 			got := c.fitTimeout(ctx, req, &secgossipv1.PrepareQueryResponse{Alive: tc.hosts}).Timeout
 			if got != tc.want {
 				t.Errorf("%s: got %v, want %v", name, got, tc.want)

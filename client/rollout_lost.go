@@ -67,7 +67,7 @@ func (r *rollout) awaitReturn(ctx context.Context, limit *await.Limit) error {
 			return cmp.Or(ctx.Err(), stoppedAtError(lost))
 		}
 		err := r.repeat(ctx, limit, func() (bool, error) {
-			states, err := r.pingTargets(ctx, lost)
+			states, _, err := r.pingTargets(ctx, lost)
 			if err != nil {
 				return false, err
 			}

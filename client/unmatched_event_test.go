@@ -1,10 +1,9 @@
 package client_test
 
 import (
-	"fmt"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -15,14 +14,15 @@ func TestUnmatchedEventIsNoRestart(t *testing.T) {
 		t.Skip("starts an agent and a node")
 	}
 	dir := startAgent(t)
-	waiting := uint32(1)
+	jobs := []string{"queued"}
 	answer := func(q secgossip.Query) {
-		payload, _ := cose.Marshal([][3]uint32{{waiting, 0, 0}, {}})
-		waiting = 0
+		payload := reportJobs(q, jobs...)
+		jobs = nil
 		_ = q.Respond(payload) // without an answer, the result below is wrong
 	}
 	startProgram(t, dir, "idle", secgossip.Config{
-		ObservedBuiltins: []string{rpcauth.OutcomeQuery}, Observer: secgossip.Callbacks{OnQuery: answer},
+		ObservedBuiltins: []string{rpcauth.ReportQuery, rpcauth.WaitQuery},
+		Observer:         secgossip.Callbacks{OnQuery: answer},
 	})
 	agent := openClient(t, dir)
 	event, err := agent.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy", Nodes: []string{"idle"}})
@@ -30,7 +30,7 @@ func TestUnmatchedEventIsNoRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	hosts, err := agent.Wait(t.Context(), event)
-	if got, want := fmt.Sprint(hosts), "[{idle no handler 0 0}]"; got != want || err != nil {
-		t.Errorf("got %s, %v, want %s", got, err, want)
+	if err != nil || len(hosts) != 1 || hosts[0].State != client.StateNoHandler || hosts[0].Runs > 0 {
+		t.Errorf("got %+v, %v, want one host without a handler", hosts, err)
 	}
 }

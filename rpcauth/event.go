@@ -273,6 +273,16 @@ func EventIssued(raw []byte) (time.Time, error) {
 	return fromMillis(body.IssuedAt), nil
 }
 
+// EventNodes returns the names of the hosts that a signed event is for. It does not verify the event.
+func EventNodes(raw []byte) ([]string, error) {
+	var body eventBody
+	raw, _ = SplitEvent(raw)
+	if _, err := eventKind.parseRequest(raw, &body); err != nil {
+		return nil, err
+	}
+	return body.Nodes, nil
+}
+
 // EventID returns the id of a signed event in hexadecimal. It does not verify the event.
 func EventID(raw []byte) (string, error) {
 	var body eventBody

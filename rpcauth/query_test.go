@@ -150,24 +150,6 @@ func TestQueriesAboutAJobNeedItsGrant(t *testing.T) {
 	}
 }
 
-func TestResultsAndFiltersOfEventsNeedAGrant(t *testing.T) {
-	c := newCluster(t, "prod")
-	v := NewVerifier(c.trust)
-	for _, name := range []string{OutcomeQuery, TargetsQuery} {
-		for grant, isAllowed := range map[Grant]bool{
-			"event:deploy": true, "query:_outcome": true, "query:load": false, "members:read": false,
-		} {
-			raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name = name })
-			_, err := v.VerifyQuery(raw, start)
-			if !isAllowed {
-				wantError(t, name+" with "+string(grant), err, ErrGrant)
-			} else if err != nil {
-				t.Errorf("%s with %q: got %v, want no error", name, grant, err)
-			}
-		}
-	}
-}
-
 // Clocks may differ by pki.Tolerance. Outside that window, nodes reject the query.
 func TestQueryIsValidUntilTimeoutPlusClockTolerance(t *testing.T) {
 	c := newCluster(t, "prod")

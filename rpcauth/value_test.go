@@ -47,16 +47,6 @@ func TestInvalidValueRequestsAreRefused(t *testing.T) {
 	}
 }
 
-func TestValueQueryNeedsTheGrantForItsName(t *testing.T) {
-	c := newCluster(t, "demo")
-	for grant, want := range map[Grant]error{"event:deploy": nil, "monitor": nil, "event:other": ErrGrant, "query:*": ErrGrant} {
-		raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) { r.Name, r.Payload = ValueQuery, []byte("deploy") })
-		if _, err := NewVerifier(c.trust).VerifyQuery(raw, start); !errors.Is(err, want) {
-			t.Errorf("with %s: got %v, want %v", grant, err, want)
-		}
-	}
-}
-
 func FuzzChangedValueRequestDoesNotVerify(f *testing.F) {
 	states := truststates.At(f, start)
 	for number := range states {

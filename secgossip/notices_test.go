@@ -15,7 +15,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -314,7 +313,7 @@ func TestNodeAnswersBuiltinQueriesWhileItsObserverIsBusy(t *testing.T) {
 		}
 		c.settle()
 		for name, payload := range map[string][]byte{
-			rpcauth.OutcomeQuery: outcome.EncodeQuestion(make([]outcome.ID, 1)), rpcauth.RootQuery: nil, rpcauth.RunsQuery: nil, rpcauth.ValueQuery: []byte("deploy"),
+			rpcauth.WaitQuery: aboutOneEvent(), rpcauth.RootQuery: nil, rpcauth.RunsQuery: nil, rpcauth.ReportQuery: aboutDeploy(),
 		} {
 			got := ops.ask(a, name, func(r *rpcauth.QueryRequest) { r.Payload = payload })
 			if len(got.answers) != 2 || strings.Contains(got.String(), "0.42") {

@@ -99,7 +99,7 @@ func TestBuiltinQueryIsAnsweredOnceOnAFullDisk(t *testing.T) {
 		a := c.host("a").start()
 		client := c.client("memo", "event:*")
 		defer fillDisk(t, filepath.Join(a.state, persist.JournalFile))()
-		raw := client.signQuery(a, rpcauth.ValueQuery, func(r *rpcauth.QueryRequest) { r.Payload = []byte("deploy") })
+		raw := client.signQuery(a, rpcauth.ReportQuery, func(r *rpcauth.QueryRequest) { r.Payload = aboutDeploy() })
 		if got := collect(must(a.node.Ask(raw, client.publicKey()))(t), time.Now()); len(got.answers) != 1 {
 			t.Errorf("got %v, want one answer", got)
 		}
@@ -219,8 +219,8 @@ func TestOnlyTargetsSyncABuiltinQuery(t *testing.T) {
 		for _, h := range []*host{a, b, d} {
 			defer divertFile(t, filepath.Join(h.state, persist.JournalFile), os.DevNull)()
 		}
-		c.client("memo", "event:*").ask(a, rpcauth.ValueQuery, func(r *rpcauth.QueryRequest) {
-			r.Payload, r.Nodes = []byte("deploy"), []string{b.name}
+		c.client("memo", "event:*").ask(a, rpcauth.ReportQuery, func(r *rpcauth.QueryRequest) {
+			r.Payload, r.Nodes = aboutDeploy(), []string{b.name}
 		})
 		time.Sleep(time.Second)
 		for _, h := range []*host{a, b, d} {

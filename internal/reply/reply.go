@@ -72,6 +72,10 @@ type Reply struct {
 
 	// HasRun reports, for the kind Nothing, that a job has succeeded without output. Otherwise the node has no job.
 	HasRun bool
+
+	// The client adds these facts of its agent. The node has not signed them, so they can only make a result unknown.
+	IsCopied   bool // two machines use the identity of the node, and the reply covers only one
+	IsOutdated bool // the program of the node is too old for the query; only Node is set
 }
 
 // body is the signed CBOR map.

@@ -60,7 +60,7 @@ func TestAuditorMayAskOnlyForWitnesses(t *testing.T) {
 	}
 	for name, want := range map[string]error{
 		rpcauth.WitnessQuery: nil, "load": rpcauth.ErrGrant, rpcauth.RunsQuery: rpcauth.ErrGrant,
-		rpcauth.ValueQuery: rpcauth.ErrGrant, rpcauth.OutcomeQuery: rpcauth.ErrGrant,
+		rpcauth.WaitQuery: rpcauth.ErrGrant, rpcauth.ReportQuery: rpcauth.ErrGrant,
 		rpcauth.RootQuery: rpcauth.ErrGrant,
 	} {
 		raw, _, err := rpcauth.SignQuery(key, must(rpcauth.ParseTokenText(text)), rpcauth.QueryRequest{

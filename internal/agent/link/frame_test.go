@@ -60,6 +60,8 @@ func samples() []sample {
 		callSample(new(StatusRequest)),
 		callSample(&RunsRequest{Limit: 20, EventID: "00", Handler: -1}),
 		callSample(new(ReloadRequest)),
+		callSample(&ReportRequest{Raw: raw, Latest: LatestEvent{LTime: 7, Text: []byte("v1")}}),
+		callSample(&StateRequest{TestsHandlers: true}), callSample(&ProgressRequest{Name: "deploy"}),
 		callSample(new(ConfirmTrust)),
 		callSample(&ConfirmRequest{Raw: raw}),
 		callSample(&Discover{Provider: 1}),

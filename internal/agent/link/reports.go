@@ -7,45 +7,39 @@ import (
 
 // This file declares the calls for the results of runs.
 
-// OutcomesRequest asks for the outcomes of events.
-type OutcomesRequest struct {
-	returns[[]OutcomeResult]
-	Events []outcome.ID
+// ReportRequest carries a signed rpcauth.ReportQuery or rpcauth.WaitQuery. The runner verifies the query, and returns
+// the parts of its report that the client may read.
+type ReportRequest struct {
+	returns[*secgossipv1.RunReport]
+	Raw    []byte
+	Latest LatestEvent // for the name in the query
 }
 
-func (r *OutcomesRequest) isValid() bool { return len(r.Events) <= outcome.MaxIDs }
-
-// OutcomeResult is the result for one event of an OutcomesRequest.
-type OutcomeResult struct {
-	Outcome   outcome.Outcome // unknown without a record
-	HasRecord bool
+func (r *ReportRequest) isValid() bool {
+	return len(r.Raw) <= maxSignedMessageSize && r.Latest.isValid()
 }
 
-// TargetsRequest asks for the filters of an event. It fails if the runner has no record of them.
-type TargetsRequest struct {
-	returns[outcome.Targets]
-	Event outcome.ID
+// LatestEvent is the latest event of a name that the network process has received. Its jobs need not have begun.
+type LatestEvent struct {
+	LTime uint64
+	Text  []byte
 }
 
-// BlockedRequest asks whether an event waits only for handlers that cannot run.
-type BlockedRequest struct {
-	returns[bool]
-	Event outcome.ID
+func (e LatestEvent) isValid() bool { return len(e.Text) <= outcome.MaxInput }
+
+// StateRequest asks for the states of the jobs for an event, so that the network process can hold an answer. The result
+// has no names and no reasons, and may not be on disk yet.
+type StateRequest struct {
+	returns[*secgossipv1.EventState]
+	Event         outcome.ID
+	TestsHandlers bool // find out whether the jobs are blocked, which is slow
 }
 
-// OutputRequest carries a signed rpcauth.ValueQuery. The runner verifies the query, and returns the latest runs for its
-// name with the output that its client may read.
-type OutputRequest struct {
-	returns[[]*secgossipv1.RunOutput]
-	Raw []byte
+// ProgressRequest asks for the progress and the past runs of a name, for a client of the host socket.
+type ProgressRequest struct {
+	returns[*secgossipv1.ValueProgress]
+	Name   string
+	Latest LatestEvent
 }
 
-func (r *OutputRequest) isValid() bool { return len(r.Raw) <= maxSignedMessageSize }
-
-// HistoryRequest asks for the past handler runs for an event or value name, oldest first.
-type HistoryRequest struct {
-	returns[[]*secgossipv1.PastRun]
-	Name string
-}
-
-func (r *HistoryRequest) isValid() bool { return len(r.Name) <= MaxName }
+func (r *ProgressRequest) isValid() bool { return len(r.Name) <= MaxName && r.Latest.isValid() }

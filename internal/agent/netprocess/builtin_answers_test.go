@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -40,12 +42,13 @@ func TestClientCannotAnswerABuiltinQuery(t *testing.T) {
 	check(t, err)
 	id, err := hex.DecodeString(event.ID)
 	check(t, err)
-	oneGoodRun, err := cose.Marshal([][3]uint32{{0, 1, 0}, {}, {}})
+	done := &secgossipv1.EventState{HasRecord: true, Jobs: []*secgossipv1.JobState{{State: "done"}}}
+	oneGoodRun, err := proto.Marshal(&secgossipv1.RunReport{Events: []*secgossipv1.EventState{done}})
 	check(t, err)
-	wait := question.Outcome{IDs: []outcome.ID{outcome.ID(id)}, IsHeld: true}
-	got, err := outcome.DecodeWaitAnswer(s.askWhileResponding(wait.Request(), bot, oneGoodRun))
-	if err != nil || got.Failures != 1 {
-		t.Errorf("the host has signed %+v (%v), want one failure", got, err)
+	wait := question.Report{IDs: []outcome.ID{outcome.ID(id)}, IsHeld: true}
+	got, err := wait.ParseAnswer(s.askWhileResponding(wait.Request(), bot, oneGoodRun))
+	if err != nil || verdict.OfEvent(got.GetEvents()[0], false).State != verdict.Failed {
+		t.Errorf("the host has signed %v (%v), want one failure", got, err)
 	}
 	load := rpcauth.QueryRequest{Name: "load", Timeout: time.Minute}
 	if got := s.askWhileResponding(load, bot, []byte("0.5")); string(got) != "0.5" {

@@ -8,9 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -20,27 +22,28 @@ func connectRunnerWithoutJobs(t *testing.T) *runnerClient {
 	isPassed := make(map[outcome.ID]bool)
 	r := connectRunner(t,
 		link.OnMessage(func(m *link.PassedEvent) error { isPassed[m.ID] = true; return nil }),
-		link.OnCall(nil, func(_ context.Context, m *link.OutcomesRequest) (all []link.OutcomeResult, _ error) {
-			for _, id := range m.Events {
-				result := link.OutcomeResult{HasRecord: isPassed[id]}
-				if !result.HasRecord {
-					result.Outcome.MarkUnknown()
-				}
-				all = append(all, result)
-			}
-			return all, nil
+		link.OnCall(nil, func(_ context.Context, m *link.ReportRequest) (*secgossipv1.RunReport, error) {
+			event := &secgossipv1.EventState{HasRecord: isPassed[outcome.ID(m.Raw)]}
+			return &secgossipv1.RunReport{Events: []*secgossipv1.EventState{event}}, nil
 		}),
-		link.OnCall(nil, func(context.Context, *link.BlockedRequest) (bool, error) { return false, nil }))
+		link.OnCall(nil, func(_ context.Context, m *link.StateRequest) (*secgossipv1.EventState, error) {
+			return &secgossipv1.EventState{HasRecord: isPassed[m.Event]}, nil
+		}))
 	r.filter.Store(new(link.EventFilter))
 	return r
 }
 
+// queryFor returns a query about events. The first id stands in for its signed form.
+func queryFor(ids ...outcome.ID) secgossip.Query {
+	return secgossip.Query{Payload: question.Report{IDs: ids}.Request().Payload, Raw: ids[0][:]}
+}
+
 func expectVerdict(t *testing.T, r *runnerClient, id outcome.ID, want verdict.State) {
 	t.Helper()
-	all, err := r.lookUpOutcomes([]outcome.ID{id})
+	report, err := r.readReport(queryFor(id))
 	check(t, err)
-	if got := verdict.OfEvent(all[0]).State; got != want {
-		t.Errorf("got %q (%+v), want %q", got.Word(), all[0], want.Word())
+	if got := verdict.OfEvent(report.GetEvents()[0], false).State; got != want {
+		t.Errorf("got %q (%v), want %q", got.Word(), report, want.Word())
 	}
 }
 
@@ -69,14 +72,14 @@ func TestEventForOtherHostsHasARecord(t *testing.T) {
 
 func TestStalledRunnerLeavesOnlyAcceptedEventsAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stall := func(context.Context, *link.OutcomesRequest) ([]link.OutcomeResult, error) {
+		stall := func(context.Context, *link.ReportRequest) (*secgossipv1.RunReport, error) {
 			<-t.Context().Done()
 			return nil, nil
 		}
 		r := connectRunner(t, link.OnCall(nil, stall))
 		r.acceptedEvents.addEvent(secgossip.Event{ID: outcome.ID{1}})
 		expectVerdict(t, r, outcome.ID{1}, verdict.Running)
-		if got, err := r.lookUpOutcomes([]outcome.ID{{1}, {2}}); !errors.Is(err, link.ErrNoAnswer) {
+		if got, err := r.readReport(queryFor(outcome.ID{1}, outcome.ID{2})); !errors.Is(err, link.ErrNoAnswer) {
 			t.Errorf("with another event: got %+v (%v), want %v", got, err, link.ErrNoAnswer)
 		}
 	})
@@ -99,7 +102,7 @@ func TestHeldAnswerWithoutAHandler(t *testing.T) {
 					r.acceptedEvents.addEvent(e)
 					check(t, r.sendEvent(e, false))
 				})
-				isDue := r.heldOutcomes.Hold(t.Context(), e.ClientKey, r.watchOutcome(e.ID), func(reply.Kind) {})
+				isDue := r.heldOutcomes.Hold(t.Context(), e.ClientKey, r.watchEvent(e.ID), func(reply.Kind) {})
 				if got := time.Since(start); !isDue || got != c.want {
 					t.Errorf("got %t after %v, want an answer after %v", isDue, got, c.want)
 				}

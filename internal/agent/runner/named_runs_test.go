@@ -5,21 +5,18 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/runs/question"
 )
 
 func TestCallerGetsOnlyTheOutputOfItsEvent(t *testing.T) {
 	var runs []handler.RunState
-	for i, id := range []string{"own", "own", "other", "active"} { // a value may be retried
-		run := handler.RunState{IsActive: id == "active"}
+	for i, id := range []string{"0a", "0a", "0b", "0c"} { // a value may be retried
+		run := handler.RunState{IsActive: id == "0c"}
 		run.Event.EventID, run.Stdout.Head = id, fmt.Append(nil, i)
 		runs = append(runs, run)
 	}
-	own := make(question.Cursor)
-	own.AddEvent("own")
-	for want, cursor := range map[string]question.Cursor{"own:1 active: ": own, "other:2 active:3 ": nil} {
+	for want, ids := range map[string][][]byte{"0a:1 0c: ": {{0x0a}}, "0b:2 0c:3 ": nil} {
 		got := ""
-		for _, run := range selectRequestedRuns(runs, cursor) {
+		for _, run := range selectRequestedRuns(runs, ids) {
 			got += fmt.Sprintf("%s:%s ", run.Event.EventID, run.Stdout)
 		}
 		if got != want {

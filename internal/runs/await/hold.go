@@ -1,6 +1,6 @@
 // Package await lets a client wait for the handlers of many hosts without polling.
 //
-// The client sends a held query, which is a built-in query with the timeout outcome.HoldTimeout. Each host holds
+// The client sends a held query, the built-in query rpcauth.WaitQuery. Each host holds
 // (delays) its answer until its handlers have ended ([Holder]). The client asks again only if a host was silent, has
 // restarted, or cannot hold its answer ([Wait]). Section 5.6 of docs/internals/delivery.md is the specification.
 package await

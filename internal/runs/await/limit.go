@@ -7,7 +7,7 @@ import (
 )
 
 // MaxSilence is how long a wait without a fixed limit lasts after the latest report of a queued or running job. It
-// exceeds outcome.HoldTimeout, after which each host is asked again.
+// exceeds question.HoldTimeout, after which each host is asked again.
 const MaxSilence = 5 * time.Minute
 
 // Limit holds the time at which a wait ends. It is not safe for concurrent use.

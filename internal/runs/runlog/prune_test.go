@@ -99,7 +99,7 @@ func TestEventsWithoutAJobDisplaceNoResult(t *testing.T) {
 	l := startLog(t, t.TempDir())
 	refuseEvents(l, 0, 1)
 	for i := range 3 * MaxEnded {
-		l.RecordNoJob(newEvent(1+i).ID, outcome.Targets{})
+		l.RecordNoJob(newEvent(1+i).ID, "", outcome.Targets{})
 		l.Prune()
 	}
 	checkStates(t, l, newEvent(0), Dropped)

@@ -19,6 +19,12 @@ var ErrNoTarget = errors.New("no host matches the filters")
 // ErrNoHandler is returned if a rollout stores no value, because no host has run a handler.
 var ErrNoHandler = errors.New("no live host has a handler for this name: nothing was changed")
 
+// ErrOutdated is returned if the program of a host is too old to report results.
+var ErrOutdated = errors.New("a host is too old for this command")
+
+// ErrMissingJob is returned if a rollout starts no step, because a host lacks a job that it must have.
+var ErrMissingJob = errors.New("a host lacks the job for a rollout")
+
 // Command is a command whose exit code depends on the states of hosts.
 type Command int
 
@@ -49,6 +55,7 @@ type complaint struct {
 	hint problem.Fix
 
 	hintAfterOutput problem.Fix // replaces hint if Subject.IsExplained reports true; usually nil
+	hintForHost     problem.Fix // replaces hint; its only argument is the name of the first host
 	allowsRepeat    bool        // the job has ended without success, or will never run
 }
 
@@ -137,6 +144,9 @@ func (c Command) Hint(about Subject, s State) problem.Fix {
 
 // fillHint returns the advice for one or more hosts.
 func (c complaint) fillHint(about Subject, nodes []string) problem.Fix {
+	if c.hintForHost != nil {
+		return c.hintForHost.With(nodes[0])
+	}
 	hint := c.hint
 	if c.hintAfterOutput != nil && about.IsExplained != nil && about.IsExplained(nodes[0]) {
 		hint = c.hintAfterOutput
@@ -191,6 +201,12 @@ func (c Command) Exit(s State) Exit {
 // ListHosts returns the sorted names of the hosts in a state.
 func ListHosts(states map[string]State, s State) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(states)), func(node string) bool { return states[node] != s })
+}
+
+// ListHostsWithoutJob returns the sorted names of the hosts whose state is LacksJob.
+func ListHostsWithoutJob(states map[string]State) []string {
+	mayHaveJob := func(node string) bool { return !states[node].LacksJob() }
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(states)), mayHaveJob)
 }
 
 // AllowsRepeat reports whether an event has ended on a host without success, so that none of its jobs may still run.

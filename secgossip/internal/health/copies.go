@@ -69,6 +69,11 @@ func (m *Monitor) NoteConcurrentRun(known, other *guard.Peer) {
 	}
 }
 
+// HasCopy reports whether there is recent evidence that two hosts use the identity of a node.
+func (m *Monitor) HasCopy(name pki.Name) bool {
+	return time.Since(m.copies.lastEvidenceOf(name)) <= copyReportTime
+}
+
 // ForgetCopies drops the evidence that a node has a copy.
 func (m *Monitor) ForgetCopies(name pki.Name) {
 	m.copies.mu.Lock()

@@ -26,13 +26,11 @@ func AskAboutName(
 // OutputTimeout is how long hosts have to send their output. A healthy host needs milliseconds.
 const OutputTimeout = 2 * time.Second
 
-// AskForOutput returns the answers of hosts with their latest runs for a name. It omits the hosts that do not answer.
-func AskForOutput(
-	ctx context.Context, s *session.Session, name string, nodes ...string,
-) map[string]*secgossipv1.ValueProgress {
+// AskForOutput returns the latest runs of a host for a name, or nil if the host does not answer.
+func AskForOutput(ctx context.Context, s *session.Session, name, node string) []*secgossipv1.RunOutput {
 	asked, _ := question.Ask(ctx, s.SendQuestion,
-		question.Value{Name: name, Nodes: nodes, Detail: question.Output, Timeout: OutputTimeout})
-	return asked.ByHost
+		question.Report{Name: name, Nodes: []string{node}, NeedsOutput: true, Timeout: OutputTimeout})
+	return asked.ByHost[node].GetOutput()
 }
 
 // MayHaveOldValues reports whether the agent has not compared its values with a keeper since it started.

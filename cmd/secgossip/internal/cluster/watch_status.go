@@ -34,9 +34,6 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 		view.SeenAt, view.Health, view.Members = time.Now(), health,
 			buildWatchedMembers(members.GetMembers(), health.Node)
 		view.Authorities, view.MembersNote, view.KeysNote = members.GetAuthorities(), membersNote, keysNote
-		if w.session.IsGranted(rpcauth.Monitor) && !CanAskOutcomes(w.session) {
-			view.ResultsNote = ResultsGrantNote
-		}
 	})
 	return err
 }
@@ -58,11 +55,11 @@ func readGrantedHealth(
 }
 
 // ResultsGrantNote is the note for a client that may not ask for the results of events.
-const ResultsGrantNote = "to see the results of events, use a client with an event:NAME grant"
+const ResultsGrantNote = "to see the results of events, use a client with the monitor grant or an event:NAME grant"
 
 // CanAskOutcomes reports whether the client may ask the hosts for the results of events.
 func CanAskOutcomes(s *session.Session) bool {
-	return s.IsGranted(rpcauth.FireEvent) || s.IsAllowed(rpcauth.QueryGrant(rpcauth.OutcomeQuery))
+	return s.IsGranted(rpcauth.FireEvent, rpcauth.Monitor) || s.IsAllowed(rpcauth.OutcomeGrant)
 }
 
 // findMissingGrant returns a note that names the first verb, or "" if any verb or the host socket allows the call.

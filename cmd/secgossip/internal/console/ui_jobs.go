@@ -147,9 +147,9 @@ func addOutcome(ctx context.Context, s *session.Session, id outcome.ID, event *u
 	}
 	event.Name, event.MayBeStep = recorded.Name, recorded.MayBeStep
 	event.State, event.Result = recorded.Summarize()
-	for node, state := range recorded.States {
+	for node, host := range recorded.Verdicts() {
 		event.Hosts = append(event.Hosts,
-			ui.HostState{Node: term.SafeText(node), State: state.Word(), Detail: verdict.OfState(state).Reason})
+			ui.HostState{Node: term.SafeText(node), State: host.State.Word(), Detail: term.SafeText(host.Reason)})
 	}
 	sortHosts(event.Hosts)
 	return nil

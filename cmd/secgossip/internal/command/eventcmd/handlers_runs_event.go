@@ -57,7 +57,7 @@ func showRunsOfEvent(ctx context.Context, e *cli.Env, s *session.Session, req *s
 			answer, state := asked.ByHost[node], recorded.States[node]
 			showRuns(w, term.SafeText(node)+"  ", answer)
 			switch {
-			case len(answer.GetRuns())+len(answer.GetRunning()) > 0, state == verdict.NoHandler:
+			case len(answer.GetRuns())+len(answer.GetRunning()) > 0, state.LacksJob():
 			case recorded.Name == "" && state == verdict.RecordLost:
 				withoutRecord = append(withoutRecord, node)
 			default:

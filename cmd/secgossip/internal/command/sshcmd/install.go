@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,10 @@ type installedView struct {
 	IsAgentStopped bool `json:"agent_stopped,omitempty"`
 }
 
+// upgradeReminder names the programs that `install` cannot reach. An old program may not get or report results.
+const upgradeReminder = "Also upgrade secgossip on other laptops, in CI jobs and in autoscaling images, " +
+	"and rebuild your Go programs."
+
 // installOnHosts handles one host after the other.
 func installOnHosts(ctx context.Context, e *cli.Env, choice *hostChoice, packages install.Packages) error {
 	view := installView{Hosts: []installedView{}}
@@ -98,6 +103,9 @@ func installOnHosts(ctx context.Context, e *cli.Env, choice *hostChoice, package
 		r, err := installOnHost(ctx, own, host, login, packages)
 		return func() { view.Hosts = append(view.Hosts, reportInstalled(e, host.Label(), r)) }, err
 	})
+	if slices.ContainsFunc(view.Hosts, func(host installedView) bool { return host.Result == install.Upgraded }) {
+		e.PrintText("%s", upgradeReminder)
+	}
 	return errors.Join(err, e.PrintJSON(view))
 }
 

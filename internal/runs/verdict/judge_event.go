@@ -1,0 +1,126 @@
+package verdict
+
+import (
+	"cmp"
+	"slices"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+)
+
+// jobVerdicts holds the verdict for each runlog.State. Its reason applies if the host has sent none.
+var jobVerdicts = map[string]Host{
+	"queued":      OfState(Running),
+	"requeued":    OfState(Running),
+	"begun":       OfState(Running),
+	"done":        OfState(Done),
+	"failed":      OfState(Failed),
+	"stopped":     OfState(Stopped),
+	"interrupted": OfState(Interrupted),
+	"expired":     OfState(Expired),
+	"removed":     OfState(Removed),
+	"dropped":     OfState(Skipped),
+	"stalled":     OfState(Skipped).withReason("the agent was down or stuck for too long"),
+}
+
+// refusalVerdicts is like jobVerdicts, for each runlog.Refusal.
+var refusalVerdicts = map[string]Host{
+	"signer":  OfState(Unlisted),
+	"payload": OfState(HasPayload),
+	"hosts":   OfState(TooWide),
+	"queue":   OfState(Skipped).withReason("its queue was full"),
+}
+
+// byUrgency lists the states of jobs. If a host has several jobs, the earliest of their states decides.
+var byUrgency = []State{
+	Running, Blocked, Failed, Stopped, RecordLost, Interrupted, Expired, Unlisted, HasPayload, TooWide, Skipped, Removed,
+	Done,
+}
+
+// OfEvent judges the report of a host about an event. isNamed is true if the caller has named the host.
+func OfEvent(event *secgossipv1.EventState, isNamed bool) Host {
+	if !event.GetHasRecord() {
+		return OfState(RecordLost)
+	}
+	if len(event.GetJobs()) == 0 {
+		return OfState(OfMissingJob(isNamed, event.GetHasUnusableFile()))
+	}
+	var jobs []Host
+	for _, job := range event.GetJobs() {
+		jobs = append(jobs, ofJob(job))
+	}
+	slices.SortStableFunc(jobs, func(a, b Host) int {
+		return cmp.Compare(slices.Index(byUrgency, a.State), slices.Index(byUrgency, b.State))
+	})
+	failure := slices.IndexFunc(jobs, func(job Host) bool {
+		return job.State != Running && job.State != Blocked && job.State != Done
+	})
+	if jobs[0].State == Running && failure >= 0 {
+		return OfState(Failing).withReason(jobs[failure].Reason)
+	}
+	return jobs[0]
+}
+
+// ofJob judges the record of one job.
+func ofJob(job *secgossipv1.JobState) Host {
+	host, isKnown := jobVerdicts[job.GetState()]
+	switch {
+	case !isKnown: // also a state of a later release
+		return OfState(RecordLost)
+	case host.State == Running && job.GetBlocked():
+		host = OfState(Blocked)
+	case host.State == Running, host.State == Done:
+		return host
+	case host.State == Stopped && !job.GetHasRun():
+		host = OfState(Skipped).withReason("a client removed it from the queue")
+	case host.State == Skipped:
+		host = cmp.Or(refusalVerdicts[job.GetRefusal()], host)
+	}
+	return host.withReason(job.GetReason())
+}
+
+// withReason returns h with another reason, unless that reason is empty.
+func (h Host) withReason(reason string) Host {
+	h.Reason = cmp.Or(reason, h.Reason)
+	return h
+}
+
+// IsNamedBy reports whether the record of a host shows that an event has selected that host by its name.
+func IsNamedBy(event *secgossipv1.EventState, node string) bool {
+	return event.GetName() != "" && slices.Contains(event.GetTargets().GetNodes(), node)
+}
+
+// Counts holds the number of a host's jobs in each group of states.
+type Counts struct {
+	Waiting, Runs, Failures, Dropped, Removed uint32
+
+	Missed uint32 // 1 if the event expired first, or a restart interrupted a run
+}
+
+// CountJobs returns the counts that commands show. A job without a known result counts as a run only if another job
+// decides the verdict, so that no hint repeats that job.
+func CountJobs(event *secgossipv1.EventState) (c Counts) {
+	if OfEvent(event, false).State == RecordLost {
+		return c
+	}
+	for _, job := range event.GetJobs() {
+		switch ofJob(job).State {
+		case Running, Blocked:
+			c.Waiting++
+		case Done, RecordLost:
+			c.Runs++
+		case Failed, Stopped:
+			c.Runs++
+			c.Failures++
+		case Interrupted:
+			c.Runs++
+			c.Missed = 1
+		case Expired:
+			c.Missed = 1
+		case Removed:
+			c.Removed++
+		default:
+			c.Dropped++
+		}
+	}
+	return c
+}
