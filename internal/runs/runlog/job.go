@@ -91,7 +91,7 @@ func (l *Log) Launch(ref Ref) { l.changeJob(ref, func(job *Job) { job.isLaunched
 
 // Result is the end of a job's attempt.
 type Result struct {
-	State      State // Done, Failed, Stopped or Interrupted
+	State      State // Done, Failed, Stopped, Interrupted or Unchecked
 	Reason     string
 	HasNotes   bool
 	HasWarning bool

@@ -97,7 +97,7 @@ func (l *Log) applyAttemptsLocked(r *Record, before *entry) {
 		hasEndedBefore := before != nil && before.FindJob(job.Key) != nil && !before.FindJob(job.Key).State.IsOpen()
 		switch {
 		case hasEndedBefore:
-		case job.State == Done, job.State == Failed, job.State == Interrupted:
+		case job.State == Done, job.State == Failed, job.State == Interrupted, job.State == Unchecked:
 			l.settleEarlierLocked(*r, job)
 		case r.IsUndone(job):
 			r.Jobs[i].IsSettled = slices.ContainsFunc(r.listWork(job), func(w work) bool {

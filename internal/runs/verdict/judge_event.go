@@ -16,6 +16,7 @@ var jobVerdicts = map[string]Host{
 	"failed":      OfState(Failed),
 	"stopped":     OfState(Stopped),
 	"interrupted": OfState(Interrupted),
+	"unchecked":   OfState(Unchecked),
 	"expired":     OfState(Expired),
 	"removed":     OfState(Removed),
 	"dropped":     OfState(Skipped),
@@ -32,8 +33,8 @@ var refusalVerdicts = map[string]Host{
 
 // byUrgency lists the states of jobs. If a host has several jobs, the earliest of their states decides.
 var byUrgency = []State{
-	Running, Blocked, Failed, Stopped, RecordLost, Interrupted, Expired, Unlisted, HasPayload, TooWide, Skipped, Removed,
-	Done,
+	Running, Blocked, Failed, Stopped, RecordLost, Unchecked, Interrupted, Expired, Unlisted, HasPayload, TooWide,
+	Skipped, Removed, Done,
 }
 
 // OfEvent judges the report of a host about an event. isNamed is true if the caller has named the host.
@@ -106,7 +107,7 @@ func CountJobs(event *secgossipv1.EventState) (c Counts) {
 		switch ofJob(job).State {
 		case Running, Blocked:
 			c.Waiting++
-		case Done, RecordLost:
+		case Done, RecordLost, Unchecked:
 			c.Runs++
 		case Failed, Stopped:
 			c.Runs++

@@ -22,6 +22,7 @@ func TestCommandsKeepTheirWordsAndExitCodesForAnEvent(t *testing.T) {
 	for states, want := range map[string]string{ // event, top, exit codes of event and handlers outcome
 		"":                 "no handler, no handler, 0, 0",
 		"done unknown":     "unknown, unknown, 5, 5",
+		"done unchecked":   "unknown, unknown, 5, 5",
 		"done paused":      "unknown, unknown, 5, 5",
 		"done payload":     "unknown, unknown, 5, 5",
 		"done done":        "done, done, 0, 0",
@@ -49,7 +50,7 @@ func TestCommandsKeepTheirWordsAndExitCodesForAnEvent(t *testing.T) {
 func TestEachStateAndRefusalOfARecordHasAVerdict(t *testing.T) {
 	for _, state := range []runlog.State{
 		runlog.Queued, runlog.Requeued, runlog.Begun, runlog.Done, runlog.Failed, runlog.Stopped, runlog.Interrupted,
-		runlog.Dropped, runlog.Removed, runlog.Expired, runlog.Stalled,
+		runlog.Dropped, runlog.Removed, runlog.Expired, runlog.Stalled, runlog.Unchecked,
 	} {
 		if got := ofJob(&secgossipv1.JobState{State: string(state)}).State; !slices.Contains(byUrgency, got) || got == RecordLost {
 			t.Errorf("%s: got the state %d, expected a known state with an urgency", state, got)
