@@ -1,8 +1,6 @@
 package runner
 
 import (
-	"slices"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
@@ -30,9 +28,17 @@ func wouldHandle(file link.UnusedFile, kind handler.Kind, name string) bool {
 
 // hasUnusableFile reports whether a file was meant as the job for the events of a name.
 func hasUnusableFile(files []link.UnusedFile, name string) bool {
-	return slices.ContainsFunc(files, func(file link.UnusedFile) bool {
-		return !file.MayBeIntended && wouldHandle(file, handler.KindUser, name)
-	})
+	return findUnusableFile(files, handler.KindUser, name) != nil
+}
+
+// findUnusableFile returns a file that was meant as the job for a name, or nil.
+func findUnusableFile(files []link.UnusedFile, kind handler.Kind, name string) *secgossipv1.UnusedFile {
+	for _, file := range files {
+		if !file.MayBeIntended && wouldHandle(file, kind, name) {
+			return file.Record
+		}
+	}
+	return nil
 }
 
 // addUnusedFiles adds the files that may hold a missing handler to the progress of a name.
