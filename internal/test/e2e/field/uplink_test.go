@@ -20,10 +20,10 @@ func TestRestartedHostSendsNothingToPrivateAddressesByItsUplink(t *testing.T) {
 	f.start(b, allAddresses, "--join", a.gossipAddr())
 	f.awaitAlive()
 	f.must(b.Kill())
-	f.must(f.stopAgents())
-	f.hosts = nil
+	f.must(a.Stop())
+	f.hosts = []*host{a}
 	f.filter(a, "output", "ip daddr 172.17.0.1 counter; ip daddr 203.0.113.2 tcp dport 7946 counter")
-	f.start(a, allAddresses)
+	f.must(f.Start(t.Context(), a.Node))
 	var counters string
 	f.await(lab.Patience, func(ctx context.Context) (err error) {
 		counters, err = a.Namespace.Run(ctx, "nft", "list", "ruleset")
