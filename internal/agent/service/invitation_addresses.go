@@ -18,7 +18,7 @@ type keeperAddresses struct {
 // listFor returns the addresses for the invitation of a host or a client, in order of preference. The advertised
 // addresses come first, because the operator has chosen them. The invitation omits those beyond enroll.MaxAddresses.
 func (k keeperAddresses) listFor(kind pki.Kind) []netip.AddrPort {
-	gossip := slices.Concat(k.advertised, k.unadvertised)
+	gossip := appendMissing(k.advertised, k.unadvertised)
 	if kind != pki.KindClient {
 		return gossip
 	}
@@ -38,9 +38,15 @@ func (k keeperAddresses) listRPCAddresses() (all []netip.AddrPort) {
 	if !bound.IsUnspecified() {
 		return nil
 	}
-	for _, addr := range slices.Concat(k.advertised[:min(len(k.advertised), maxAdvertisedForRPC)], k.unadvertised) {
+	for _, addr := range appendMissing(k.advertised[:min(len(k.advertised), maxAdvertisedForRPC)], k.unadvertised) {
 		all = append(all, netip.AddrPortFrom(addr.Addr(), k.rpcListener.Port()))
 	}
 	all = slices.Compact(all)
 	return all[:min(len(all), enroll.MaxAddresses-1)]
+}
+
+// appendMissing returns a copy of list, with those addresses of more that it does not have.
+func appendMissing(list, more []netip.AddrPort) []netip.AddrPort {
+	isListed := func(addr netip.AddrPort) bool { return slices.Contains(list, addr) }
+	return slices.Concat(list, slices.DeleteFunc(slices.Clone(more), isListed))
 }

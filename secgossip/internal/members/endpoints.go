@@ -60,18 +60,26 @@ func (r *LocalRecord) setEndpoints(endpoints []netip.AddrPort) bool {
 // otherwise the listening addresses.
 func (r *LocalRecord) advertisedEndpoints() []netip.AddrPort {
 	if named := r.config.Advertise; len(named) > 0 {
-		return append(slices.Clone(named), r.privateEndpoints(named)...)
+		all := slices.Concat(named, r.movedEndpoints(named), r.privateEndpoints(named))
+		return all[:min(len(all), wire.MaxEndpoints)]
 	}
 	return r.listeningAddresses()
+}
+
+// movedEndpoints returns the public addresses that this host has in the place of a configured public address. Members
+// save only the record. Without these addresses, a member that restarts after a move would not find this host.
+func (r *LocalRecord) movedEndpoints(named []netip.AddrPort) []netip.AddrPort {
+	return slices.DeleteFunc(r.ListUnadvertised(), func(own netip.AddrPort) bool {
+		return !slices.ContainsFunc(named, func(addr netip.AddrPort) bool {
+			return scalar.IsPublicIP(addr.Addr()) && addr.Addr().Is4() == own.Addr().Is4()
+		})
+	})
 }
 
 // privateEndpoints returns one private address of this host if the host has none of the configured addresses.
 // The host then uses NAT. Other hosts in its network need the private address, because most routers do not
 // support hairpinning.
 func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
-	if len(named) == wire.MaxEndpoints {
-		return nil
-	}
 	own := r.listeningAddresses()
 	isOwn := func(addr netip.AddrPort) bool {
 		return addr.Addr().IsLoopback() ||
@@ -87,8 +95,8 @@ func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort 
 // ListUnadvertised returns a public address of this host for each address family in which the configured addresses
 // include none of its public addresses. That happens after the host has moved.
 func (r *LocalRecord) ListUnadvertised() (missing []netip.AddrPort) {
-	advertised := r.Endpoints()
-	if len(r.config.Advertise) == 0 || advertised[0].Addr().IsLoopback() {
+	advertised := r.config.Advertise
+	if len(advertised) == 0 || advertised[0].Addr().IsLoopback() {
 		return nil
 	}
 	isAdvertised := func(own netip.AddrPort) bool {

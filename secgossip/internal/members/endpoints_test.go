@@ -25,3 +25,19 @@ func TestPublicAddressesThatAreNotAdvertisedAreListed(t *testing.T) {
 		}
 	}
 }
+
+// A member that restarts has only the saved record to find a host that has moved.
+func TestRecordAddsOnlyTheAddressThatReplacesAPublicOne(t *testing.T) {
+	for advertised, want := range map[string]string{
+		"203.0.113.2:7946":  "[203.0.113.2:7946 203.0.113.22:7946 10.0.0.2:7946]",
+		"203.0.113.22:7946": "[203.0.113.22:7946]",
+		"10.0.0.2:7946":     "[10.0.0.2:7946]",
+	} {
+		r, _, _ := newTestRecord(t, "", "203.0.113.22", "10.0.0.2", "2001:db8::2")
+		r.config.Advertise = []netip.AddrPort{netip.MustParseAddrPort(advertised)}
+		openLocalRecord(t, r)
+		if got := fmt.Sprint(r.Endpoints()); got != want {
+			t.Errorf("with %s: got %s, expected %s", advertised, got, want)
+		}
+	}
+}

@@ -140,8 +140,8 @@ func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 		want  []string
 	}{
 		{"203.0.113.9:17946", []string{"127.0.0.1", "192.168.1.20", "172.17.0.1"}, []string{"203.0.113.9:17946", "192.168.1.20:7946"}},
-		{"203.0.113.9:17946", []string{"203.0.113.9", "10.0.0.1"}, []string{"203.0.113.9:17946"}}, // the host has the address, so there is no NAT
-		{"203.0.113.9:7946", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
+		{"203.0.113.9:17946", []string{"203.0.113.9", "10.0.0.1"}, []string{"203.0.113.9:17946"}},       // the host has the address, so there is no NAT
+		{"203.0.113.9:7946", []string{"203.0.113.1"}, []string{"203.0.113.9:7946", "203.0.113.1:7946"}}, // a move
 		{"127.0.0.1:7946", []string{"10.0.0.1"}, []string{"127.0.0.1:7946"}},
 	} {
 		r, c, _ := newTestRecord(t, "", test.has...)

@@ -16,7 +16,7 @@ func (h hosts) moveHost(name, to string) {
 // repeatOnLaptop repeats a line on the laptop until it succeeds.
 func (h hosts) repeatOnLaptop(line string) {
 	h["laptop"].T.Helper()
-	h.onLaptop(0, "for i in $(seq 60); do "+line+" >/dev/null 2>&1 && break; sleep 1; done; "+line)
+	h.onLaptop(0, "for i in $(seq 30); do { "+line+"; } >/dev/null 2>&1 && break; sleep 1; done; "+line)
 }
 
 // Each keeper moves in turn, and then serves the cluster alone. The user only follows the hint of `status`.
