@@ -210,9 +210,20 @@ func (m *Machine) Reboot() {
 	if err := m.systemd.Process.Signal(reboot); err != nil {
 		m.T.Fatal(err)
 	}
+	m.AwaitShutdown()
+	m.Boot()
+}
+
+// AwaitShutdown waits until the machine has shut down. It stays off, also after a reboot.
+func (m *Machine) AwaitShutdown() {
+	m.T.Helper()
+	process := m.systemd.Process
+	limit := time.AfterFunc(bootTimeout, func() { _ = process.Kill() })
 	_ = m.systemd.Wait() // after a reboot, the kernel reports that a signal ended process 1
 	m.systemd = nil
-	m.Boot()
+	if !limit.Stop() {
+		m.T.Fatalf("the machine was still running after %v, expected a shutdown", bootTimeout)
+	}
 }
 
 // CutPower kills all processes of the machine without a shutdown.

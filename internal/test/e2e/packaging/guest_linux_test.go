@@ -44,11 +44,12 @@ const cisProof = `aa-enabled; test "$(umask)" = 0077; test "$(sysctl -n user.max
 for folder in /tmp /dev/shm /home /var/tmp; do findmnt -O noexec $folder; done; findmnt /proc | grep hidepid
 grep landlock /sys/kernel/security/lsm`
 
-func TestGuestWorksWithSELinux(t *testing.T) {
-	setUpGuest(t, hardening{
+func TestGuestWorksWithSELinuxAndStopsABadRollout(t *testing.T) {
+	g := setUpGuest(t, hardening{
 		kernelOptions: "lsm=lockdown,yama,selinux", // user namespaces replace Landlock
 		proof:         `test "$(getenforce)" = Enforcing; grep -v landlock /sys/kernel/security/lsm`,
 	})
+	g.checkMissingServiceStopsRollout()
 }
 
 func TestGuestWorksWithAppArmorAndCISAndSurvivesPowerCuts(t *testing.T) {
@@ -71,7 +72,8 @@ type guestFleet struct {
 	guest *machine.Guest
 }
 
-// setUpGuest boots a guest and creates a cluster on it, as in the README. It checks all jobs before and after a reboot.
+// setUpGuest boots a guest and creates a cluster on it, as in the README. It checks all jobs before and after a
+// rollout that reboots the guest.
 func setUpGuest(t *testing.T, h hardening) guestFleet {
 	if *imageCache == "" {
 		t.Skip("needs QEMU and the internet: make guests runs it")
@@ -104,9 +106,9 @@ func setUpGuest(t *testing.T, h hardening) guestFleet {
 	g.run(0, string(initLine)+" --create-passphrase-file pass", `installed \S+ \(deb\)`, "Created cluster")
 	g.checkJobs()
 
-	g.runAsRoot("systemd-run --no-block --on-active=1 systemctl reboot") // lets ssh exit first
-	g.guest.AwaitShutdown()
-	g.guest.Boot()
+	g.runAsRoot(appSetup)
+	g.rollOutReboot(0, `web-1 +done`)
+	g.runAsRoot("systemctl is-active app")
 	g.checkJobs()
 	return g
 }

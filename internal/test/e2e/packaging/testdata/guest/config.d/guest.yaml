@@ -23,3 +23,9 @@ actions:
       date >/usr/written
       systemctl try-restart ssh
       echo "ran as $(id -un)"
+  reboot:
+    on: user:reboot
+    user: root
+    max-hosts: 1
+    run: |
+      systemctl reboot
