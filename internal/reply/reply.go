@@ -20,8 +20,8 @@ const label = "secgossip/1 reply"
 // MaxReason is the maximum size in bytes of the payload of a Failed or Nothing reply.
 const MaxReason = 128
 
-// Limits of replies, in bytes. A signed reply adds at most 193 bytes to its payload: 100 for COSE, 1 for the
-// map, 18 for the query, 66 for the node, 2 for the kind and 6 for the payload header.
+// Limits of replies, in bytes. A signed reply adds at most 195 bytes to its payload: 100 for COSE, 1 for the
+// map, 18 for the query, 66 for the node, 2 for the kind, 2 for a flag and 6 for the payload header.
 const (
 	MaxPayload = 1 << 20
 	MaxSize    = MaxPayload + 256
@@ -73,6 +73,10 @@ type Reply struct {
 	// HasRun reports, for the kind Nothing, that a job has succeeded without output. Otherwise the node has no job.
 	HasRun bool
 
+	// LacksGroups reports, for the kind Answer, that the job ran without groups of its user, and wrote to standard
+	// error. The answer may then be incomplete.
+	LacksGroups bool
+
 	// The client adds these facts of its agent. The node has not signed them, so they can only make a result unknown.
 	IsCopied   bool // two machines use the identity of the node, and the reply covers only one
 	IsOutdated bool // the program of the node is too old for the query; only Node is set
@@ -85,6 +89,8 @@ type body struct {
 	Kind    uint8    `cbor:"3,keyasint"`
 	Payload []byte   `cbor:"4,keyasint,omitempty"`
 	HasRun  bool     `cbor:"5,keyasint,omitempty"`
+
+	LacksGroups bool `cbor:"6,keyasint,omitempty"`
 }
 
 // SignedReply is a parsed reply with its signature. Its content must not be trusted before Verify succeeds.
@@ -101,8 +107,14 @@ func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
 	if err := r.checkReply(); err != nil {
 		return nil, fmt.Errorf("reply: %w", err)
 	}
-	return cose.SignBody(key, cose.Context(label, cluster),
-		body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload, HasRun: r.HasRun})
+	return cose.SignBody(key, cose.Context(label, cluster), r.newBody())
+}
+
+func (r Reply) newBody() body {
+	return body{
+		Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload,
+		HasRun: r.HasRun, LacksGroups: r.LacksGroups,
+	}
 }
 
 // Parse parses a signed reply without verifying it.
@@ -115,7 +127,10 @@ func Parse(raw []byte) (SignedReply, error) {
 	if err != nil {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
-	r := Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload, HasRun: b.HasRun}
+	r := Reply{
+		Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload,
+		HasRun: b.HasRun, LacksGroups: b.LacksGroups,
+	}
 	s := SignedReply{r, message}
 	if err := s.checkReply(); err != nil {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
@@ -137,6 +152,8 @@ func (r Reply) checkReply() error {
 		return fmt.Errorf("unknown %v", r.Kind)
 	case r.HasRun && r.Kind != Nothing:
 		return fmt.Errorf("%v with a run that printed nothing", r.Kind)
+	case r.LacksGroups && r.Kind != Answer:
+		return fmt.Errorf("%v with a note about an answer", r.Kind)
 	case r.Kind != Answer && !mayHaveReason && len(r.Payload) > 0:
 		return fmt.Errorf("%v with a payload", r.Kind)
 	case mayHaveReason && len(r.Payload) > MaxReason:

@@ -57,16 +57,17 @@ func TestALargestReplyFits(t *testing.T) {
 
 func TestRepliesOutsideTheProfileAreRefused(t *testing.T) {
 	for name, b := range map[string]body{
-		"no node":              {Kind: 1},
-		"a long name":          {Node: strings.Repeat("n", 64), Kind: 1},
-		"no kind":              {Node: "n"},
-		"an unknown kind":      {Node: "n", Kind: 7},
-		"a long reason":        {Node: "n", Kind: 6, Payload: make([]byte, MaxReason+1)},
-		"busy with payload":    {Node: "n", Kind: 5, Payload: []byte("x")},
-		"an ack with payload":  {Node: "n", Kind: 1, Payload: []byte("x")},
-		"a run with a reason":  {Node: "n", Kind: 3, Payload: []byte("x"), HasRun: true},
-		"no job, long reason":  {Node: "n", Kind: 3, Payload: make([]byte, MaxReason+1)},
-		"an answer with a run": {Node: "n", Kind: 2, HasRun: true},
+		"no node":               {Kind: 1},
+		"a long name":           {Node: strings.Repeat("n", 64), Kind: 1},
+		"no kind":               {Node: "n"},
+		"an unknown kind":       {Node: "n", Kind: 7},
+		"a long reason":         {Node: "n", Kind: 6, Payload: make([]byte, MaxReason+1)},
+		"busy with payload":     {Node: "n", Kind: 5, Payload: []byte("x")},
+		"an ack with payload":   {Node: "n", Kind: 1, Payload: []byte("x")},
+		"a run with a reason":   {Node: "n", Kind: 3, Payload: []byte("x"), HasRun: true},
+		"no job, long reason":   {Node: "n", Kind: 3, Payload: make([]byte, MaxReason+1)},
+		"a failure with a note": {Node: "n", Kind: 6, LacksGroups: true},
+		"an answer with a run":  {Node: "n", Kind: 2, HasRun: true},
 	} {
 		payload, err := cose.Marshal(b)
 		if err != nil {
@@ -97,13 +98,13 @@ func FuzzReplyHasOneEncoding(f *testing.F) {
 	f.Add(signReply(f, validReply))
 	f.Add(signReply(f, Reply{Node: "n", Kind: Ack}))
 	f.Add(signReply(f, Reply{Node: "n", Kind: Nothing, HasRun: true}))
+	f.Add(signReply(f, Reply{Node: "n", Kind: Answer, LacksGroups: true}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		s, err := Parse(raw)
 		if err != nil {
 			return
 		}
-		b := body{Query: s.Query, Node: s.Node, Kind: uint8(s.Kind), Payload: s.Payload, HasRun: s.HasRun}
-		again, err := cose.Marshal(b)
+		again, err := cose.Marshal(s.newBody())
 		if err != nil || !bytes.Equal(again, s.message.Payload) {
 			t.Errorf("second encoding accepted: %x", raw)
 		}

@@ -26,9 +26,12 @@ func (a *AnswerForwarder) Forward(answer handler.Answer) {
 	if node == nil || err != nil {
 		return
 	}
-	if answer.Found {
+	switch {
+	case answer.LacksGroups:
+		err = node.AnswerWithoutGroups(id, answer.Output)
+	case answer.Found:
 		err = node.Answer(id, answer.Output)
-	} else {
+	default:
 		err = a.reportNoAnswer(node, id, answer)
 	}
 	if err != nil { // the query has expired, or a client has already answered
