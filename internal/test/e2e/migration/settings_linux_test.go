@@ -25,7 +25,7 @@ import (
 var configurations = []struct {
 	name    string
 	files   map[string]string
-	remarks string // regular expression for the remarks; empty if none are expected
+	remarks string // regular expression for the remarks before that about the sandbox; empty if there are none
 	want    string // regular expression for the written settings
 }{
 	{name: "nothing", files: map[string]string{"a.json": `{}`}},
@@ -87,7 +87,9 @@ func TestSerfSettingsAreImported(t *testing.T) {
 		if err != nil || !regexp.MustCompile(c.want).Match(text) {
 			t.Errorf("%s: %v, got\n%swant %q", c.name, err, text, c.want)
 		}
-		if _, remarks, some := strings.Cut(said, "Differences from Serf:"); some != (c.remarks != "") || !regexp.MustCompile(c.remarks).MatchString(remarks) {
+		_, remarks, _ := strings.Cut(said, "Differences from Serf:\n")
+		remarks, _, hasSandboxRemark := strings.Cut(remarks, "  handlers: imported handlers run without root")
+		if !hasSandboxRemark || (remarks == "") != (c.remarks == "") || !regexp.MustCompile(c.remarks).MatchString(remarks) {
 			t.Errorf("%s: it says %q, want %q", c.name, said, c.remarks)
 		}
 		if err := checkAgentStarts(t.Context(), slices.Concat(alone, []string{h.Bin, "--home", string(at), "agent"})); err != nil {
