@@ -27,7 +27,7 @@ func (p *RunPrinter) PrintReasons(hosts map[string]verdict.Host) {
 	for _, node := range slices.Sorted(maps.Keys(hosts)) {
 		host := hosts[node]
 		prefix, hasPrefix := reasonPrefixes[host.State]
-		isInNotes := host.State == verdict.Stopped && p.HasExplainedFailure(node)
+		isInNotes := (host.State == verdict.Failed || host.State == verdict.Stopped) && p.hasPrintedFailureNotes(node)
 		if hasPrefix && host.Reason != "" && !isInNotes {
 			text := prefix + term.SafeText(host.Reason)
 			hostsByText[text] = append(hostsByText[text], term.SafeText(node))
@@ -40,4 +40,16 @@ func (p *RunPrinter) PrintReasons(hosts map[string]verdict.Host) {
 	if omitted := len(texts) - maxReasons; omitted > 0 {
 		p.Print(fmt.Sprintf("secgossip: omitted %d more reasons; --json shows the reason of each host", omitted))
 	}
+}
+
+// hasPrintedFailureNotes reports whether p has printed the notes of a failed run of node.
+func (p *RunPrinter) hasPrintedFailureNotes(node string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, run := range p.printedRuns {
+		if key.Node == node && run.hasFailureNotes {
+			return true
+		}
+	}
+	return false
 }
