@@ -73,6 +73,8 @@ func TestEachKeeperMovesAndThenWorksAlone(t *testing.T) {
 	}
 	h["laptop"].MustRun("nft", "table ip outside { chain out { type filter hook output priority 0; "+
 		"ip daddr 10.0.0.9 reject; }; }")
+	h["web-1"].MustRun("systemctl", "restart", "secgossip")
+	h.repeatOnLaptop("secgossip --rpc-addr web-1@192.0.2.71:7373 status --wait converged")
 	const enroll = "secgossip --rpc-addr web-1@192.0.2.71:7373 invite client dana --grant members:read | " +
 		"secgossip --home dana enroll 2>&1"
 	h.onLaptop(3, enroll, "secgossip invite NAME --role keeper --via HOST --advertise ADDRESS")
