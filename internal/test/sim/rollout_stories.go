@@ -212,6 +212,21 @@ func (s *step) cutPowerInStep() {
 	s.wantRuns(r, 1, 1, 0)
 }
 
+// cutPowerAfterStep switches a finished host off during the next step. No further step may begin.
+//
+// Past fault: A release that took each host down after its step went through all hosts, and was stored.
+func (s *step) cutPowerAfterStep() {
+	s.foundWithRelease()
+	r := s.beginRollout()
+	time.Sleep(r.duration)
+	s.members[1].cutPower()
+	s.users.Wait()
+	s.wantExit(r, exitFailed)
+	s.wantRuns(r, 1, 1, 1, 0)
+	s.members[1].startAgent()
+	s.recoverCluster()
+}
+
 // loseAgentAfterFailedStep kills the agent of a rollout after one host of a step has failed. Another host is cut off.
 //
 // Past fault: If a rollout lost its agent after a failure, the exit code hid that failure.

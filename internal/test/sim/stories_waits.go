@@ -56,3 +56,21 @@ func (s *step) waitForDeadHost() {
 	isHintSafe := strings.Contains(r.stderr, "outcome --wait") && !strings.Contains(r.stderr, "fire")
 	s.expectf(waitsLastWithJobs, r.code == exitSilent && hasEndedInTime && isHintSafe, "after %v: %v", took, r)
 }
+
+// expireClientInWait lets a client expire during each kind of wait. The jobs go on, so only the result is missing.
+//
+// Past fault: The command exited with 2, as if it had fired nothing.
+func (s *step) expireClientInWait() {
+	s.foundCluster(plainTraits(2, 1))
+	at := s.members[0]
+	for i, line := range []string{"event", "event --rolling 1", "set", "set --rolling 1"} {
+		c := &client{machine: s.addMachine("brief-" + strconv.Itoa(i))}
+		invitation := at.mustRun("", "invite", "client", c.name, "--grant", "event:*", "--life", "1h")
+		c.mustRun(invitation, "enroll")
+		time.Sleep(time.Hour - time.Minute)
+		r := s.newRelease(bySet, 0)
+		r.duration, r.begunAt = longRun, time.Now()
+		got := c.runCommand("", addressTo(at, append(strings.Fields(line), releaseName, strconv.Itoa(r.number)))...)
+		s.expectf(waitsLastWithJobs, got.code == exitSilent && strings.Contains(got.stderr, "expired"), "%v", got)
+	}
+}
