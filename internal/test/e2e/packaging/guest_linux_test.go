@@ -107,7 +107,7 @@ func setUpGuest(t *testing.T, h hardening) guestFleet {
 	g.checkJobs()
 
 	g.runAsRoot(appSetup)
-	g.rollOutReboot(0, `web-1 +done`)
+	g.rollOutReboot(0, `web-1: done`)
 	g.runAsRoot("systemctl is-active app")
 	g.checkJobs()
 	return g

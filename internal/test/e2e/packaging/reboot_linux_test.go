@@ -68,7 +68,7 @@ func (g guestFleet) checkMissingServiceStopsRollout() {
 	g.run(0, "secgossip invite web-2 --from site/hosts --install bin/packages", "web-2: joined")
 	g.runAsRoot("systemctl unmask systemd-logind; systemctl start systemd-logind; touch /etc/app-broken")
 
-	g.rollOutReboot(1, `web-1 +failed`, `these services have not come back: app\.service;`, `web-2`)
+	g.rollOutReboot(1, `web-1: failed`, `these services have not come back: app\.service;`, `web-2: not started`)
 	if _, err := g.deb.Run("test", "-e", "/srv/reached"); err == nil {
 		g.t.Error("the rollout has reached web-2, expected it to stop at the guest")
 	}
