@@ -58,6 +58,9 @@ func OfEvent(event *secgossipv1.EventState, isNamed bool) Host {
 	if jobs[0].State == Running && failure >= 0 {
 		return OfState(Failing).withReason(jobs[failure].Reason)
 	}
+	if jobs[0].State == Expired && jobs[len(jobs)-1].State == Done { // the event had arrived before a restart
+		return OfState(Interrupted).withReason("the event expired during a restart, after another job had run")
+	}
 	return jobs[0]
 }
 

@@ -36,6 +36,7 @@ func TestCommandsKeepTheirWordsAndExitCodesForAnEvent(t *testing.T) {
 		"stalled":          "not run, failed, 1, 1",
 		"removed":          "not run, failed, 1, 1",
 		"done interrupted": "restarted, failed, 5, 5",
+		"done expired":     "restarted, failed, 5, 5",
 		"expired":          "not received, failed, 5, 5",
 	} {
 		if got := describe(OfEvent(recordWith(states), false), Event, Outcome); got != want {
