@@ -37,6 +37,25 @@ func TestStoredWarningOutlastsARestart(t *testing.T) {
 	})
 }
 
+func TestDismissalRightAfterARestartReachesMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(cluster)
+		a, b := c.start("a", 1), c.start("b", 1)
+		failure := problem.Problem{Code: problem.HandlerFailed.Code, What: "failed", Severity: problem.Critical}
+		b.Report([]string{"x"}, []problem.Problem{failure}, time.Time{})
+		a.acceptReport(c.sentPackets[0])
+		b = c.start("b", 2)
+		if c.report(b, "") != nil {
+			t.Error("got an empty report after a plain start, expected none")
+		}
+		b.NoteWarningChange()
+		a.acceptReport(c.report(b, ""))
+		if got := a.RemoteProblems(); len(got) != 0 {
+			t.Errorf("got %+v, expected no problem", got)
+		}
+	})
+}
+
 func TestFirstWarningNeverWaitsAndIsForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(cluster)
