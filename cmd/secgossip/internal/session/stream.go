@@ -44,7 +44,8 @@ func (s *Session) ExplainStreamEnd(err error) error {
 // the result is missing, so the exit code must not suggest that nothing has happened.
 func (s *Session) ExplainWaitEnd(ctx context.Context, err error) error {
 	// The agent's clock may be ahead by the tolerance.
-	if _, tokenErr := s.Client.SigningToken(ctx, time.Now().Add(pki.Tolerance)); errors.Is(tokenErr, rpcauth.ErrExpired) {
+	_, tokenErr := s.Client.SigningToken(ctx, time.Now().Add(pki.Tolerance))
+	if errors.Is(tokenErr, rpcauth.ErrExpired) {
 		return problem.Errorf(ErrUnanswered, "this client expired during the wait, so use another client from now on")
 	}
 	return s.ExplainStreamEnd(err)
