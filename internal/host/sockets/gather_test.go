@@ -103,7 +103,7 @@ func TestOnlyFarWritesWait(t *testing.T) {
 						if got := inner.takeWrites(); got != nil {
 							t.Fatalf("sent %q within %v, expected nothing", got, c.wait)
 						}
-						time.Sleep(1)
+						time.Sleep(time.Nanosecond)
 						synctest.Wait()
 						want = []string{"abc"}
 					}
