@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/runs/action"
+	"github.com/secgossip/secgossip/handler/action"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/runlog"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/runs/capture"
+	"github.com/secgossip/secgossip/handler/internal/capture"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 

@@ -3,7 +3,7 @@ package sandbox
 import (
 	"fmt"
 
-	"github.com/secgossip/secgossip/internal/runs/capture"
+	"github.com/secgossip/secgossip/handler/internal/capture"
 )
 
 // Output holds the text that a program wrote to one stream.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/runs/capture"
+	"github.com/secgossip/secgossip/handler/internal/capture"
 )
 
 func TestLoggedOutputIsShortAndEscaped(t *testing.T) {

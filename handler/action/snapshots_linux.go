@@ -8,8 +8,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/secgossip/secgossip/handler/internal/capture"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 // The pipe from a service carries startMark, a line for each snapshot, and then the report without a line end.

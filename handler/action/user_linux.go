@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/handler/internal/capture"
 	"github.com/secgossip/secgossip/internal/parse/cmdline"
-	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 // prelude precedes the command of an action with a user. The shell enters the home itself, so that root follows no link

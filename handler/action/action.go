@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/handler/internal/capture"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/runs/capture"
 )
 
 // Descriptor is the descriptor number for the requests of a run, and the next number is for the answers. Both are

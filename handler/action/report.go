@@ -4,7 +4,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/runs/capture"
+	"github.com/secgossip/secgossip/handler/internal/capture"
 )
 
 // maxOutput limits Report.Output and the result of Report.Tail, in bytes.
