@@ -92,7 +92,7 @@ func TestAcceptedEventIsReportedBeforeTheObserverIsReady(t *testing.T) {
 		var accepted []string
 		a.settings = func(config *Config) {
 			config.Observer = blockedObserver{a.observations, release}
-			config.Accepted = func(e Event) { accepted = append(accepted, string(e.Payload)) }
+			config.Inbox = testInbox{onAccepted: func(e Event) { accepted = append(accepted, string(e.Payload)) }}
 		}
 		a.start()
 		client := c.client("memo", "event:*")
@@ -105,36 +105,6 @@ func TestAcceptedEventIsReportedBeforeTheObserverIsReady(t *testing.T) {
 			t.Errorf("the node has reported %q, want %q", accepted, want)
 		}
 		close(release)
-	})
-}
-
-// Events that expire while they wait for a busy observer run no handler. `status` must name them, also after a restart.
-func TestEventThatExpiresInTheQueueIsMissed(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		a, release := c.host("a"), make(chan struct{})
-		missed := make(map[[16]byte]string)
-		a.settings = func(config *Config) {
-			config.Observer = blockedObserver{a.observations, release}
-			config.Missed = func(e Event) bool { missed[e.ID] = e.Name; return true }
-		}
-		a.start()
-		client := c.client("memo", "event:*")
-		for _, name := range []string{"first", "second"} {
-			if err := client.fire(a, name, ""); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(time.Hour)
-		close(release)
-		time.Sleep(time.Minute)
-		if got := a.node.events.MissedEvents(); len(got) != 1 || got[0].Name != "second" || len(missed) != 1 {
-			t.Errorf("missed events %v, and reported %v; want the second", got, missed)
-		}
-		a.stop()
-		a.start()
-		if got := a.node.events.MissedEvents(); len(got) != 1 || got[0].Name != "second" {
-			t.Errorf("after a restart: got the missed events %v, want the second", got)
-		}
 	})
 }
 

@@ -153,7 +153,7 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 	self := p.node.Endpoint()
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
-	if err := c.runner.sendMembers(link.EventRememberedMembers, p.node.Members()); err != nil {
+	if err := c.runner.inbox.SendMembers(link.EventRememberedMembers, p.node.Members()); err != nil {
 		p.logger.Warn("cannot send the saved member list to handlers", "error", err)
 	}
 	c.setReloadable(p)

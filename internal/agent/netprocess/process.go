@@ -5,8 +5,8 @@
 //
 // [Run] is the entry point. It receives the settings from the runner and starts a process, the main type of
 // this package. The process loads the keys, drops its privileges, and then opens the gossip and RPC ports. An
-// observer forwards cluster events to the runner and to client streams. Package service answers the RPC
-// calls. Background goroutines join the cluster, renew certificates and write the audit log.
+// observer forwards cluster events to client streams, and through package inbox to the runner. Package service
+// answers the RPC calls. Background goroutines join the cluster, renew certificates and write the audit log.
 //
 // The home is the folder with a node's keys and certificates. A keeper is a node that issues certificates and
 // rotates the gossip key. An epoch is one generation of that key.

@@ -61,7 +61,7 @@ func (p *process) forwardValues() {
 
 // addValueRequests adds the requests that clients have signed, if a handler needs them.
 func (p *process) addValueRequests(m *link.Values) {
-	if !p.runner.filter.Load().NeedsRequests {
+	if !p.runner.needsRequests.Load() {
 		return
 	}
 	for _, v := range p.node.Values() {

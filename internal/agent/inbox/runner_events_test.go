@@ -1,4 +1,4 @@
-package netprocess
+package inbox
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -28,15 +28,14 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			a, b := net.Pipe()
 			network, runner := link.New(a, link.Network), link.New(b, link.Runner)
-			r := newRunnerClient(network)
-			r.trust.trust = new(pki.Trust)
+			in := New(network, linkedRunner{link: network})
 			acknowledged := 0
-			r.setAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
+			in.SetAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
 			if test.wanted != nil {
-				r.filter.Store(test.wanted)
+				in.SetFilter(test.wanted)
 			}
 			for i, name := range []string{"deploy", "backup", "deploy"} {
-				check(t, r.sendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}, false))
+				check(t, in.SendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}, false))
 			}
 			go network.Close()
 			var sent []string
@@ -55,32 +54,50 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 	}
 }
 
-// connectRunner returns a client for a runner that serves these functions.
-func connectRunner(t *testing.T, functions ...link.Function) *runnerClient {
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// linkedRunner is a Runner that needs no trust data, and has no values.
+type linkedRunner struct {
+	Runner
+	link *link.Link
+}
+
+func (linkedRunner) SendNewTrust() error { return nil }
+
+func (r linkedRunner) ReadReport(q secgossip.Query, _ *secgossipv1.RunQuestion) (*secgossipv1.RunReport, error) {
+	return link.Call(context.Background(), r.link, stateTimeout, &link.ReportRequest{Raw: q.Raw})
+}
+
+// connectRunner returns an inbox for a runner that serves these functions.
+func connectRunner(t *testing.T, functions ...link.Function) *Inbox {
 	a, b := net.Pipe()
 	network, runner := link.New(a, link.Network), link.New(b, link.Runner)
 	t.Cleanup(func() { network.Close(); runner.Close() })
-	r := newRunnerClient(network)
-	r.trust.trust = new(pki.Trust)
-	go network.Serve(r.linkFunctions()...)
+	in := New(network, linkedRunner{link: network})
+	go network.Serve()
 	go runner.Serve(functions...)
-	return r
+	return in
 }
 
 // A restart may have removed the job, and only the runner can then end its record.
 func TestEventFromTheLogReachesTheRunnerWithoutAHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got *link.SignedEvent
-		r := connectRunner(t, link.OnMessage(func(m *link.SignedEvent) error { got = m; return nil }))
-		r.filter.Store(new(link.EventFilter))
+		in := connectRunner(t, link.OnMessage(func(m *link.SignedEvent) error { got = m; return nil }))
+		in.SetFilter(new(link.EventFilter))
 		acknowledged := 0
-		r.setAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
-		check(t, r.sendEvent(secgossip.Event{Name: "deploy", IsFromLog: true}, false))
+		in.SetAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
+		check(t, in.SendEvent(secgossip.Event{Name: "deploy", IsFromLog: true}, false))
 		synctest.Wait()
 		if got == nil || !got.IsFromLog || acknowledged != 0 {
 			t.Fatalf("got %+v and %d acknowledgements, want an event from the log and none", got, acknowledged)
 		}
-		check(t, r.applyProgress(&link.Progress{ReleasedEvents: []uint64{got.Number}}))
+		in.ApplyProgress(&link.Progress{ReleasedEvents: []uint64{got.Number}})
 		if acknowledged != 1 {
 			t.Errorf("got %d acknowledgements after the release, want 1", acknowledged)
 		}
@@ -96,15 +113,15 @@ func TestRunnerDecidesWhichExpiredEventsWereMissed(t *testing.T) {
 		"one result for each event": {answer: []bool{false, true}, want: []bool{false, true}},
 		"too few results":           {answer: []bool{true}, wantErr: link.ErrInvalid},
 	} {
-		r := connectRunner(t, link.OnCall(nil, func(context.Context, *link.ExpiredEvents) ([]bool, error) {
+		in := connectRunner(t, link.OnCall(nil, func(context.Context, *link.ExpiredEvents) ([]bool, error) {
 			return c.answer, nil
 		}))
-		r.acceptedEvents.addEvent(events[1])
-		got, err := r.judgeExpired(t.Context(), events)
+		in.NoteAccepted(events[1])
+		got, err := in.JudgeExpired(t.Context(), events)
 		if !errors.Is(err, c.wantErr) || !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v (%v), want %v (%v)", name, got, err, c.want, c.wantErr)
 		}
-		if r.acceptedEvents.hasEvent(events[1].ID) {
+		if in.acceptedEvents.hasEvent(events[1].ID) {
 			t.Errorf("%s: the expired event still counts as waiting", name)
 		}
 	}

@@ -1,4 +1,4 @@
-package netprocess
+package inbox
 
 import (
 	"context"
@@ -17,10 +17,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// connectRunnerWithoutJobs returns a client for a runner that has records only of passed events.
-func connectRunnerWithoutJobs(t *testing.T) *runnerClient {
+// connectRunnerWithoutJobs returns an inbox for a runner that has records only of passed events.
+func connectRunnerWithoutJobs(t *testing.T) *Inbox {
 	isPassed := make(map[outcome.ID]bool)
-	r := connectRunner(t,
+	in := connectRunner(t,
 		link.OnMessage(func(m *link.PassedEvent) error { isPassed[m.ID] = true; return nil }),
 		link.OnCall(nil, func(_ context.Context, m *link.ReportRequest) (*secgossipv1.RunReport, error) {
 			event := &secgossipv1.EventState{HasRecord: isPassed[outcome.ID(m.Raw)]}
@@ -29,8 +29,8 @@ func connectRunnerWithoutJobs(t *testing.T) *runnerClient {
 		link.OnCall(nil, func(_ context.Context, m *link.StateRequest) (*secgossipv1.EventState, error) {
 			return &secgossipv1.EventState{HasRecord: isPassed[m.Event]}, nil
 		}))
-	r.filter.Store(new(link.EventFilter))
-	return r
+	in.SetFilter(new(link.EventFilter))
+	return in
 }
 
 // queryFor returns a query about events. The first id stands in for its signed form.
@@ -38,9 +38,9 @@ func queryFor(ids ...outcome.ID) secgossip.Query {
 	return secgossip.Query{Payload: question.Report{IDs: ids}.Request().Payload, Raw: ids[0][:]}
 }
 
-func expectVerdict(t *testing.T, r *runnerClient, id outcome.ID, want verdict.State) {
+func expectVerdict(t *testing.T, in *Inbox, id outcome.ID, want verdict.State) {
 	t.Helper()
-	report, err := r.readReport(queryFor(id))
+	report, err := in.readReport(queryFor(id))
 	check(t, err)
 	if got := verdict.OfEvent(report.GetEvents()[0], false).State; got != want {
 		t.Errorf("got %q (%v), want %q", got.Word(), report, want.Word())
@@ -48,26 +48,26 @@ func expectVerdict(t *testing.T, r *runnerClient, id outcome.ID, want verdict.St
 }
 
 func TestAcceptedEventWaitsUntilItHasARecord(t *testing.T) {
-	r := connectRunnerWithoutJobs(t)
+	in := connectRunnerWithoutJobs(t)
 	e := secgossip.Event{ID: outcome.ID{1}}
 	namesake := secgossip.Event{ID: e.ID, ClientKey: [32]byte{1}}
-	expectVerdict(t, r, e.ID, verdict.RecordLost)
+	expectVerdict(t, in, e.ID, verdict.RecordLost)
 	for _, accepted := range []secgossip.Event{e, e, namesake} { // a stored event may be accepted twice
-		r.acceptedEvents.addEvent(accepted)
+		in.NoteAccepted(accepted)
 	}
-	r.acknowledgeEvents(namesake.Key())
-	expectVerdict(t, r, e.ID, verdict.Running)
-	check(t, r.sendEvent(e, false))
-	expectVerdict(t, r, e.ID, verdict.NoHandler)
-	if count := len(r.acceptedEvents.byKey) + len(r.acceptedEvents.counts); count != 0 {
+	in.acknowledgeEvents(namesake.Key())
+	expectVerdict(t, in, e.ID, verdict.Running)
+	check(t, in.SendEvent(e, false))
+	expectVerdict(t, in, e.ID, verdict.NoHandler)
+	if count := len(in.acceptedEvents.byKey) + len(in.acceptedEvents.counts); count != 0 {
 		t.Errorf("got %d entries after all acknowledgements, want none", count)
 	}
 }
 
 func TestEventForOtherHostsHasARecord(t *testing.T) {
-	r := connectRunnerWithoutJobs(t)
-	r.noteRelayedEvent(secgossip.Event{ID: outcome.ID{1}})
-	expectVerdict(t, r, outcome.ID{1}, verdict.NoHandler)
+	in := connectRunnerWithoutJobs(t)
+	in.NoteRelayed(secgossip.Event{ID: outcome.ID{1}})
+	expectVerdict(t, in, outcome.ID{1}, verdict.NoHandler)
 }
 
 func TestStalledRunnerLeavesOnlyAcceptedEventsAnAnswer(t *testing.T) {
@@ -76,10 +76,10 @@ func TestStalledRunnerLeavesOnlyAcceptedEventsAnAnswer(t *testing.T) {
 			<-t.Context().Done()
 			return nil, nil
 		}
-		r := connectRunner(t, link.OnCall(nil, stall))
-		r.acceptedEvents.addEvent(secgossip.Event{ID: outcome.ID{1}})
-		expectVerdict(t, r, outcome.ID{1}, verdict.Running)
-		if got, err := r.readReport(queryFor(outcome.ID{1}, outcome.ID{2})); !errors.Is(err, link.ErrNoAnswer) {
+		in := connectRunner(t, link.OnCall(nil, stall))
+		in.NoteAccepted(secgossip.Event{ID: outcome.ID{1}})
+		expectVerdict(t, in, outcome.ID{1}, verdict.Running)
+		if got, err := in.readReport(queryFor(outcome.ID{1}, outcome.ID{2})); !errors.Is(err, link.ErrNoAnswer) {
 			t.Errorf("with another event: got %+v (%v), want %v", got, err, link.ErrNoAnswer)
 		}
 	})
@@ -94,15 +94,15 @@ func TestHeldAnswerWithoutAHandler(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, start := connectRunnerWithoutJobs(t), time.Now()
+				in, start := connectRunnerWithoutJobs(t), time.Now()
 				var node sync.WaitGroup
 				defer node.Wait()
 				node.Go(func() {
 					time.Sleep(c.arrival)
-					r.acceptedEvents.addEvent(e)
-					check(t, r.sendEvent(e, false))
+					in.NoteAccepted(e)
+					check(t, in.SendEvent(e, false))
 				})
-				isDue := r.heldOutcomes.Hold(t.Context(), e.ClientKey, r.watchEvent(e.ID), func(reply.Kind) {})
+				isDue := in.heldOutcomes.hold(t.Context(), e.ClientKey, in.watchEvent(e.ID), func(reply.Kind) {})
 				if got := time.Since(start); !isDue || got != c.want {
 					t.Errorf("got %t after %v, want an answer after %v", isDue, got, c.want)
 				}

@@ -1,32 +1,25 @@
-package netprocess
+package inbox
 
 import (
 	"context"
 	"fmt"
-	"io"
-	"log/slog"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/agent/audit"
-	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // runMemberCoalescer runs a scenario in virtual time and returns the deliveries in the form "3s member-join a
 // b".
-func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...string))) (got []string, c *memberCoalescer) {
+func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...string))) (got []string, c *MemberCoalescer) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
-		c = newMemberCoalescer(func(kind string, members []secgossip.Member) {
+		c = NewMemberCoalescer(func(kind string, members []secgossip.Member) {
 			var names []string
 			for _, m := range members {
 				names = append(names, m.Name)
@@ -35,10 +28,10 @@ func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { c.deliverBatches(ctx); close(done) }()
+		go func() { c.DeliverBatches(ctx); close(done) }()
 		story(func(kind string, names ...string) {
 			for _, name := range names {
-				c.addMemberEvent(kind, secgossip.Member{Name: name})
+				c.AddMemberEvent(kind, secgossip.Member{Name: name})
 			}
 		})
 		time.Sleep(time.Minute)
@@ -65,29 +58,14 @@ func TestMemberEventsAreGroupedByKind(t *testing.T) {
 
 func TestStoppedHostLeavesAgainWhenItVanishes(t *testing.T) {
 	var got []secgossip.State
-	c := newMemberCoalescer(func(_ string, members []secgossip.Member) { got = append(got, members[0].State) })
-	c.stopBatching()
+	c := NewMemberCoalescer(func(_ string, members []secgossip.Member) { got = append(got, members[0].State) })
+	c.StopBatching()
 	want := []secgossip.State{secgossip.StateAway, secgossip.StateVanished}
 	for _, state := range want {
-		c.addMemberEvent("member-leave", secgossip.Member{Name: "a", State: state})
+		c.AddMemberEvent("member-leave", secgossip.Member{Name: "a", State: state})
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the delivered states are %q, want %q", got, want)
-	}
-}
-
-func TestLeaveIsDeliveredWithTheLeaveMessageThatFollowedIt(t *testing.T) {
-	states := map[string]secgossip.State{"left": secgossip.StateGone, "stopped": secgossip.StateAway}
-	members := []secgossip.Member{
-		{Name: "left", State: secgossip.StateAway}, {Name: "stopped", State: secgossip.StateAway},
-	}
-	markGoneMembers(members, func(name string) (secgossip.Member, bool) {
-		return secgossip.Member{State: states[name]}, true
-	})
-	for _, m := range members {
-		if m.State != states[m.Name] {
-			t.Errorf("%s has the state %q, want %q", m.Name, m.State, states[m.Name])
-		}
 	}
 }
 
@@ -143,16 +121,16 @@ func TestEvictionIsDeliveredInAdditionToSerfKinds(t *testing.T) {
 
 // runEventCoalescer runs a scenario in virtual time. It returns the deliveries in the form "1s deploy:2", and
 // the superseded events.
-func runEventCoalescer(t *testing.T, story func(add func(name string, ltime uint64, payload string), c *eventCoalescer)) (got, leftOut []string) {
+func runEventCoalescer(t *testing.T, story func(add func(name string, ltime uint64, payload string), c *EventCoalescer)) (got, leftOut []string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
-		c := newEventCoalescer(func(e secgossip.Event) {
+		c := NewEventCoalescer(func(e secgossip.Event) {
 			got = append(got, fmt.Sprintf("%v %s:%s", time.Since(begin), e.Name, e.Payload))
 		}, func(e secgossip.Event) { leftOut = append(leftOut, e.Name+":"+string(e.Payload)) })
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { c.deliverBatches(ctx); close(done) }()
+		go func() { c.DeliverBatches(ctx); close(done) }()
 		story(func(name string, ltime uint64, payload string) {
 			c.addUserEvent(secgossip.Event{Name: name, LTime: ltime, Payload: []byte(payload), Coalesce: true})
 		}, c)
@@ -168,7 +146,7 @@ func TestReplacedEventsKeepTheirOrder(t *testing.T) {
 	record := func(note string) func(secgossip.Event) {
 		return func(e secgossip.Event) { got = append(got, fmt.Sprint(e.Name, e.LTime, note)) }
 	}
-	c := newEventCoalescer(record(""), record(" replaced"))
+	c := NewEventCoalescer(record(""), record(" replaced"))
 	c.addUserEvent(secgossip.Event{Name: "block", LTime: 1})
 	c.addUserEvent(secgossip.Event{Name: "block", LTime: 5})
 	c.addUserEvent(secgossip.Event{Name: "unblock", LTime: 2})
@@ -179,7 +157,7 @@ func TestReplacedEventsKeepTheirOrder(t *testing.T) {
 }
 
 func TestOnlyLatestEventOfANameIsDelivered(t *testing.T) {
-	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *EventCoalescer) {
 		add("deploy", 1, "old")
 		add("restart", 1, "other")
 		add("deploy", 3, "new")
@@ -191,7 +169,7 @@ func TestOnlyLatestEventOfANameIsDelivered(t *testing.T) {
 }
 
 func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {
-	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), _ *EventCoalescer) {
 		for i := range uint64(8) {
 			add("deploy", i, fmt.Sprint(i))
 			time.Sleep(700 * time.Millisecond)
@@ -203,7 +181,7 @@ func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {
 // Threat C10: a client that may fire events with any name cannot grow the batch beyond its limits, and no
 // event is lost.
 func TestFullBatchOfEventsIsDeliveredAtOnce(t *testing.T) {
-	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *EventCoalescer) {
 		for i := range maxPendingEvents + 1 {
 			add(fmt.Sprint("n", i), 1, "")
 		}
@@ -221,7 +199,7 @@ func TestFullBatchOfEventsIsDeliveredAtOnce(t *testing.T) {
 
 func TestCoalescingNeedsFlagAndEnoughLifetime(t *testing.T) {
 	now := time.Now()
-	c := newEventCoalescer(nil, nil)
+	c := NewEventCoalescer(nil, nil)
 	for _, row := range []struct {
 		coalesce bool
 		life     time.Duration
@@ -238,7 +216,7 @@ func TestEventFromTheFutureReplacesNoOtherEvent(t *testing.T) {
 		pki.Tolerance:               {"1s deploy:ahead"},
 		pki.Tolerance + time.Second: {"0s deploy:before", "0s deploy:ahead", "1s deploy:after"},
 	} {
-		got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *eventCoalescer) {
+		got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *EventCoalescer) {
 			add("deploy", 1, "before")
 			c.addUserEvent(secgossip.Event{
 				Name: "deploy", LTime: 9, Payload: []byte("ahead"), Coalesce: true, Issued: time.Now().Add(lead),
@@ -250,68 +228,16 @@ func TestEventFromTheFutureReplacesNoOtherEvent(t *testing.T) {
 }
 
 func TestPendingEventsAreDeliveredWhenTheAgentStops(t *testing.T) {
-	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *eventCoalescer) {
+	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *EventCoalescer) {
 		add("deploy", 1, "pending")
-		c.stopBatching()
+		c.StopBatching()
 		add("deploy", 2, "after that")
 	})
 	wantDelivered(t, got, "0s deploy:pending", "0s deploy:after that")
 	var members []string
-	c := newMemberCoalescer(func(kind string, all []secgossip.Member) { members = append(members, kind+" "+all[0].Name) })
-	c.addMemberEvent("member-join", secgossip.Member{Name: "a"})
-	c.stopBatching()
-	c.addMemberEvent("member-leave", secgossip.Member{Name: "a"})
+	c := NewMemberCoalescer(func(kind string, all []secgossip.Member) { members = append(members, kind+" "+all[0].Name) })
+	c.AddMemberEvent("member-join", secgossip.Member{Name: "a"})
+	c.StopBatching()
+	c.AddMemberEvent("member-leave", secgossip.Member{Name: "a"})
 	wantDelivered(t, members, "member-join a", "member-leave a")
-}
-
-// Streams receive an event with the Coalesce flag when its batch is due, and other events immediately.
-func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
-	public, err := newHome(t).Node().LoadPublic("", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	synctest.Test(t, func(t *testing.T) {
-		ours, theirs := net.Pipe()
-		go io.Copy(io.Discard, theirs)
-		l := link.New(ours, link.Network)
-		log, err := audit.Open(audit.Config{Dir: t.TempDir()})
-		check(t, err)
-		audits := &auditor{log: log, counts: make(map[budget]recordCount)}
-		o := &observer{audits: audits, runner: newRunnerClient(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler)}
-		o.runner.trust.trust = public.Trust
-		o.startCoalescing()
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		running.Go(func() { o.events.deliverBatches(ctx) })
-		s, _ := o.hub.Subscribe(nil, false)
-		told := func() (names []string) {
-			synctest.Wait()
-			records, _ := s.Take()
-			for _, r := range records {
-				names = append(names, r.GetUser().GetName())
-			}
-			return names
-		}
-		for i, name := range []string{"now", "deploy", "deploy"} {
-			o.UserEvent(secgossip.Event{
-				Name: name, LTime: uint64(i + 1), Coalesce: name == "deploy", Issued: time.Now(), Expires: time.Now().Add(time.Minute), Raw: []byte("raw"),
-			})
-		}
-		wantDelivered(t, told(), "now")
-		time.Sleep(quiescentPeriod)
-		wantDelivered(t, told(), "deploy")
-		if got := o.coalescedEvents.Load(); got != 1 {
-			t.Errorf("%d events are counted as left out, want 1", got)
-		}
-		// No event overtakes a pending event.
-		for name, age := range map[string]time.Duration{"deploy": 0, "reload": 0, "restart": time.Minute} {
-			o.UserEvent(secgossip.Event{Name: "deploy", Coalesce: true, Expires: time.Now().Add(time.Minute), Raw: []byte("raw")})
-			o.UserEvent(secgossip.Event{Name: name, Issued: time.Now().Add(-age), Expires: time.Now().Add(time.Minute), Raw: []byte("raw")})
-			wantDelivered(t, told(), "deploy", name)
-		}
-		cancel()
-		running.Wait()
-		_ = l.Close()
-		theirs.Close()
-	})
 }

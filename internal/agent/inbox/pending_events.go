@@ -1,10 +1,9 @@
-package netprocess
+package inbox
 
 import (
 	"sync"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -14,7 +13,7 @@ type pendingEvents struct {
 	mu             sync.Mutex
 	latestNumber   uint64
 	keys           map[uint64][][16]byte
-	onAcknowledged func(keys ...[16]byte) // callback of setAcknowledger, or nil
+	onAcknowledged func(keys ...[16]byte) // callback of SetAcknowledger, or nil
 	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
 }
 
@@ -46,44 +45,40 @@ func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 	return keys
 }
 
-// applyProgress acknowledges the released events, and wakes the waits.
-func (r *runnerClient) applyProgress(m *link.Progress) error {
-	if m.HasWarningChange {
-		pace.WakeLoop(r.warningChanges)
-	}
+// ApplyProgress acknowledges the released events, and wakes the waits.
+func (in *Inbox) ApplyProgress(m *link.Progress) {
 	if len(m.ReleasedEvents) > 0 {
-		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
+		in.acknowledgeEvents(in.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
 	}
 	if m.HasValueChange {
-		r.heldValues.Notify()
+		in.heldValues.notify()
 	}
-	r.heldOutcomes.Notify()
-	return nil
+	in.heldOutcomes.notify()
 }
 
 // acknowledgeEvents reports that these events need not be delivered again after a restart.
-func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
-	r.acceptedEvents.removeEvents(keys...)
-	r.heldOutcomes.Notify()
-	d := &r.pendingEvents
-	d.mu.Lock()
-	acknowledged := d.onAcknowledged
+func (in *Inbox) acknowledgeEvents(keys ...[16]byte) {
+	in.acceptedEvents.removeEvents(keys...)
+	in.heldOutcomes.notify()
+	pending := &in.pendingEvents
+	pending.mu.Lock()
+	acknowledged := pending.onAcknowledged
 	if acknowledged == nil {
-		d.earlyKeys = append(d.earlyKeys, keys...)
+		pending.earlyKeys = append(pending.earlyKeys, keys...)
 	}
-	d.mu.Unlock()
+	pending.mu.Unlock()
 	if acknowledged != nil {
 		acknowledged(keys...)
 	}
 }
 
-// setAcknowledger sets the callback that receives the keys of acknowledged events. It calls the callback at
+// SetAcknowledger sets the callback that receives the keys of acknowledged events. It calls the callback at
 // once with the keys that were acknowledged earlier.
-func (r *runnerClient) setAcknowledger(acknowledged func(keys ...[16]byte)) {
-	d := &r.pendingEvents
-	d.mu.Lock()
-	earlyKeys := d.earlyKeys
-	d.onAcknowledged, d.earlyKeys = acknowledged, nil
-	d.mu.Unlock()
+func (in *Inbox) SetAcknowledger(acknowledged func(keys ...[16]byte)) {
+	pending := &in.pendingEvents
+	pending.mu.Lock()
+	earlyKeys := pending.earlyKeys
+	pending.onAcknowledged, pending.earlyKeys = acknowledged, nil
+	pending.mu.Unlock()
 	acknowledged(earlyKeys...)
 }

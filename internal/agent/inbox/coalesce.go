@@ -1,4 +1,4 @@
-package netprocess
+package inbox
 
 import (
 	"cmp"
@@ -26,17 +26,17 @@ const (
 type batchTimer struct {
 	wake      chan struct{} // signals that an event was added
 	deliver   func()        // delivers all pending events
-	isStopped atomic.Bool   // set by stopBatching; later events are delivered immediately
+	isStopped atomic.Bool   // set by StopBatching; later events are delivered immediately
 
-	deliverMu sync.Mutex // held during a delivery, so that stopBatching waits for it
+	deliverMu sync.Mutex // held during a delivery, so that StopBatching waits for it
 }
 
 func newBatchTimer(deliver func()) *batchTimer {
 	return &batchTimer{wake: make(chan struct{}, 1), deliver: deliver}
 }
 
-// schedule arranges the delivery of a new pending event with the current batch. After stopBatching, it delivers
-// immediately. Add the event before calling schedule, so that a concurrent stopBatching cannot miss it.
+// schedule arranges the delivery of a new pending event with the current batch. After StopBatching, it delivers
+// immediately. Add the event before calling schedule, so that a concurrent StopBatching cannot miss it.
 func (t *batchTimer) schedule() {
 	if t.isStopped.Load() {
 		t.flush()
@@ -51,14 +51,14 @@ func (t *batchTimer) flush() {
 	t.deliver()
 }
 
-// stopBatching delivers the pending events. Later events are delivered immediately.
-func (t *batchTimer) stopBatching() {
+// StopBatching delivers the pending events. Later events are delivered immediately.
+func (t *batchTimer) StopBatching() {
 	t.isStopped.Store(true)
 	t.flush()
 }
 
-// deliverBatches delivers batches until ctx is cancelled. Call stopBatching to deliver the remaining events.
-func (t *batchTimer) deliverBatches(ctx context.Context) {
+// DeliverBatches delivers batches until ctx is cancelled. Call StopBatching to deliver the remaining events.
+func (t *batchTimer) DeliverBatches(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -101,9 +101,9 @@ const (
 	kindQuarantine = "member-quarantine"
 )
 
-// memberCoalescer coalesces member events. For each member it stores at most one pending event of Serf's
+// MemberCoalescer coalesces member events. For each member it stores at most one pending event of Serf's
 // kinds, and one of each other kind. It also remembers the last delivered kind until the member is reaped.
-type memberCoalescer struct {
+type MemberCoalescer struct {
 	*batchTimer
 	emit func(kind string, members []secgossip.Member)
 
@@ -122,17 +122,18 @@ type memberChange struct {
 	hasUpdate bool // a member-update was merged into this event
 }
 
-func newMemberCoalescer(emit func(kind string, members []secgossip.Member)) *memberCoalescer {
-	c := &memberCoalescer{
+// NewMemberCoalescer returns a coalescer that calls emit once for each kind of event in a batch.
+func NewMemberCoalescer(emit func(kind string, members []secgossip.Member)) *MemberCoalescer {
+	c := &MemberCoalescer{
 		emit: emit, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string),
 	}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
 
-// addMemberEvent queues a member event, which replaces the pending event with the same key. As an exception, a
+// AddMemberEvent queues a member event, which replaces the pending event with the same key. As an exception, a
 // member-update is merged into a pending event of another kind.
-func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
+func (c *MemberCoalescer) AddMemberEvent(kind string, m secgossip.Member) {
 	key := pendingKey{member: m.Name}
 	if kind == kindEvict || kind == kindQuarantine {
 		key.extraKind = kind
@@ -148,7 +149,7 @@ func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
 	c.schedule()
 }
 
-func (c *memberCoalescer) emitPending() {
+func (c *MemberCoalescer) emitPending() {
 	c.mu.Lock()
 	pending := c.pendingChanges
 	c.pendingChanges = make(map[pendingKey]memberChange)
@@ -179,9 +180,9 @@ func (c *memberCoalescer) emitPending() {
 	}
 }
 
-// eventCoalescer coalesces user events that have the Coalesce flag. For each name, it delivers only the
+// EventCoalescer coalesces user events that have the Coalesce flag. For each name, it delivers only the
 // events with the latest Lamport time. Superseded events count as handled, and remain in the node's journal.
-type eventCoalescer struct {
+type EventCoalescer struct {
 	*batchTimer
 	emit         func(secgossip.Event)
 	onSuperseded func(secgossip.Event)
@@ -199,20 +200,31 @@ const (
 	maxPendingBytes  = 4 << 20
 )
 
-func newEventCoalescer(emit, leftOut func(secgossip.Event)) *eventCoalescer {
-	c := &eventCoalescer{emit: emit, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
+// NewEventCoalescer returns a coalescer that passes each event to emit, or to onSuperseded if a later event replaces it.
+func NewEventCoalescer(emit, onSuperseded func(secgossip.Event)) *EventCoalescer {
+	c := &EventCoalescer{emit: emit, onSuperseded: onSuperseded, latestLTime: make(map[string]uint64)}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
 
+// AddEvent adds e to the current batch if e can be coalesced. Otherwise it delivers the batch and then e.
+func (c *EventCoalescer) AddEvent(e secgossip.Event) {
+	if c.canCoalesce(e, time.Now()) {
+		c.addUserEvent(e)
+		return
+	}
+	c.flush() // e must not overtake an event that waits for its batch
+	c.emit(e)
+}
+
 // canCoalesce reports whether e has the Coalesce flag and cannot expire before its batch is delivered.
-func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
+func (c *EventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
 // hasEventFromFuture reports whether e or a pending event is not valid yet, because the clock was set back after its
 // verification. The runner refuses such an event, so it must not replace a valid event.
-func (c *eventCoalescer) hasEventFromFuture(e secgossip.Event) bool {
+func (c *EventCoalescer) hasEventFromFuture(e secgossip.Event) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	limit := time.Now().Add(pki.Tolerance)
@@ -221,7 +233,7 @@ func (c *eventCoalescer) hasEventFromFuture(e secgossip.Event) bool {
 }
 
 // addUserEvent queues e. Superseded events keep their place in the batch, because an action with an argument runs them.
-func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
+func (c *EventCoalescer) addUserEvent(e secgossip.Event) {
 	if c.hasEventFromFuture(e) {
 		c.flush()
 	}
@@ -240,7 +252,7 @@ func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
 
 func eventSize(e secgossip.Event) int { return len(e.Payload) + len(e.Raw) }
 
-func (c *eventCoalescer) emitPending() {
+func (c *EventCoalescer) emitPending() {
 	c.mu.Lock()
 	pending := c.pendingEvents
 	c.pendingEvents = nil

@@ -1,7 +1,6 @@
-package netprocess
+package inbox
 
 import (
-	"context"
 	"slices"
 	"sync"
 
@@ -57,9 +56,12 @@ func (a *acceptedEvents) hasEvent(id outcome.ID) bool {
 	return a.counts[id] > 0
 }
 
-// answerReportQuery answers an rpcauth.ReportQuery or an rpcauth.WaitQuery.
-func (r *runnerClient) answerReportQuery(q secgossip.Query) ([]byte, error) {
-	report, err := r.readReport(q)
+// NoteAccepted records that an event is on its way to the runner.
+func (in *Inbox) NoteAccepted(e secgossip.Event) { in.acceptedEvents.addEvent(e) }
+
+// AnswerReportQuery answers an rpcauth.ReportQuery or an rpcauth.WaitQuery.
+func (in *Inbox) AnswerReportQuery(q secgossip.Query) ([]byte, error) {
+	report, err := in.readReport(q)
 	if err != nil {
 		return nil, err
 	}
@@ -67,16 +69,16 @@ func (r *runnerClient) answerReportQuery(q secgossip.Query) ([]byte, error) {
 }
 
 // readReport returns the runner's report. An event that is still on its way to the runner counts as one queued job.
-func (r *runnerClient) readReport(q secgossip.Query) (*secgossipv1.RunReport, error) {
+func (in *Inbox) readReport(q secgossip.Query) (*secgossipv1.RunReport, error) {
 	asked, err := question.ParseReport(q.Payload)
 	if err != nil {
 		return nil, err
 	}
 	var isAccepted []bool
 	for _, id := range asked.GetEvents() { // before the call, so that an event that is released meanwhile has its record
-		isAccepted = append(isAccepted, r.acceptedEvents.hasEvent(outcome.ID(id)))
+		isAccepted = append(isAccepted, in.acceptedEvents.hasEvent(outcome.ID(id)))
 	}
-	report, err := r.passReportQuery(q, asked)
+	report, err := in.runner.ReadReport(q, asked)
 	if err != nil && (asked.GetName() != "" || slices.Contains(isAccepted, false)) {
 		return nil, err
 	}
@@ -93,26 +95,4 @@ func (r *runnerClient) readReport(q secgossip.Query) (*secgossipv1.RunReport, er
 		}
 	}
 	return report, nil
-}
-
-// passReportQuery asks the runner for its report. The runner verifies the query itself.
-func (r *runnerClient) passReportQuery(q secgossip.Query, asked *secgossipv1.RunQuestion) (
-	*secgossipv1.RunReport, error,
-) {
-	if len(q.Payload) == 0 { // a ping
-		return new(secgossipv1.RunReport), nil
-	}
-	if err := r.trust.sendChanges(r.link, revocationCheckInterval); err != nil {
-		return nil, err
-	}
-	request := &link.ReportRequest{Raw: q.Raw, Latest: r.latestEvents.lookUp(asked.GetName())}
-	if asked.GetOutput() || asked.GetProgress() {
-		return callWithLargeResult(r, request)
-	}
-	return link.Call(context.Background(), r.link, statusTimeout, request)
-}
-
-// ValueProgress returns the state of the handlers for the named value, with the history of their runs.
-func (r *runnerClient) ValueProgress(name string) (*secgossipv1.ValueProgress, error) {
-	return callWithLargeResult(r, &link.ProgressRequest{Name: name, Latest: r.latestEvents.lookUp(name)})
 }
