@@ -13,9 +13,9 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/client/internal/await"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

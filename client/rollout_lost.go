@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/client/internal/await"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/await"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
 )
 

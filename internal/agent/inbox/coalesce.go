@@ -200,7 +200,7 @@ const (
 	maxPendingBytes  = 4 << 20
 )
 
-// NewEventCoalescer returns a coalescer that passes each event to emit, or to onSuperseded if a later event replaces it.
+// NewEventCoalescer returns a coalescer that passes each event to emit, or a replaced event to onSuperseded.
 func NewEventCoalescer(emit, onSuperseded func(secgossip.Event)) *EventCoalescer {
 	c := &EventCoalescer{emit: emit, onSuperseded: onSuperseded, latestLTime: make(map[string]uint64)}
 	c.batchTimer = newBatchTimer(c.emitPending)

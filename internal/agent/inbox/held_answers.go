@@ -31,9 +31,9 @@ func (in *Inbox) AwaitAnswerDue(ctx context.Context, node *secgossip.Node, q sec
 		_ = node.DelayQuery(q.ID, kind == reply.Busy) // fails only if the query has ended
 	}
 	if events := asked.GetEvents(); len(events) > 0 {
-		return in.heldOutcomes.hold(ctx, q.ClientKey, in.watchEvent(outcome.ID(events[0])), report)
+		return in.heldOutcomes.Hold(ctx, q.ClientKey, in.watchEvent(outcome.ID(events[0])), report)
 	}
-	return in.heldValues.hold(ctx, q.ClientKey, func() reply.Kind { return in.valueState(node, asked) }, report)
+	return in.heldValues.Hold(ctx, q.ClientKey, func() reply.Kind { return in.valueState(node, asked) }, report)
 }
 
 // arrivalWait is how long a held query waits for an event of which the host has no record. A host that has just

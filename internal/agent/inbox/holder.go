@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxHeld is the maximum number of answers in a holder, and maxHeldPerClient is the share of one client. The host
+	// maxHeld is the maximum number of answers in a Holder, and maxHeldPerClient is the share of one client. The host
 	// answers further queries at once, and their clients poll.
 	maxHeld          = 256
 	maxHeldPerClient = maxHeld / 4
@@ -18,26 +18,26 @@ const (
 	// reportDelay is the time after which a host reports that it holds an answer. A quick handler needs no report.
 	reportDelay = 200 * time.Millisecond
 
-	// recheckInterval is how often hold checks the state without a call of notify.
+	// recheckInterval is how often Hold checks the state without a call of Notify.
 	recheckInterval = time.Second
 )
 
-// holder delays a host's answers to rpcauth.WaitQuery until its handlers have ended, so that clients need not poll.
+// Holder delays a host's answers to rpcauth.WaitQuery until its handlers have ended, so that clients need not poll.
 // Section 5.6 of docs/internals/delivery.md is the specification.
-type holder struct {
+type Holder struct {
 	clients *slots.Quota[[32]byte]
 
 	mu      sync.Mutex
-	changed chan struct{} // closed by the next notify; nil if no answer waits
+	changed chan struct{} // closed by the next Notify; nil if no answer waits
 }
 
-// newHolder returns a holder without answers.
-func newHolder() *holder {
-	return &holder{clients: slots.NewQuota[[32]byte](maxHeld, maxHeldPerClient)}
+// NewHolder returns a Holder without answers.
+func NewHolder() *Holder {
+	return &Holder{clients: slots.NewQuota[[32]byte](maxHeld, maxHeldPerClient)}
 }
 
-// notify makes all calls of hold check their state again.
-func (h *holder) notify() {
+// Notify makes all calls of Hold check their state again.
+func (h *Holder) Notify() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.changed != nil {
@@ -46,7 +46,7 @@ func (h *holder) notify() {
 	}
 }
 
-func (h *holder) nextChange() <-chan struct{} {
+func (h *Holder) nextChange() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.changed == nil {
@@ -55,10 +55,10 @@ func (h *holder) nextChange() <-chan struct{} {
 	return h.changed
 }
 
-// hold waits until state returns reply.Answer, and then returns true. It returns true at once if too many
+// Hold waits until state returns reply.Answer, and then returns true. It returns true at once if too many
 // answers are held, and false if ctx ends first. After reportDelay, it passes each other state (reply.Busy or
 // reply.Running) to report once.
-func (h *holder) hold(ctx context.Context, client [32]byte, state func() reply.Kind, report func(reply.Kind)) bool {
+func (h *Holder) Hold(ctx context.Context, client [32]byte, state func() reply.Kind, report func(reply.Kind)) bool {
 	// Threat C10: one client cannot use all slots.
 	if !h.clients.Take(client) {
 		return true

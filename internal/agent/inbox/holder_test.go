@@ -13,12 +13,12 @@ import (
 
 func TestHeldAnswersAreLimitedPerClientAndHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newHolder()
+		h := NewHolder()
 		hold := func(ctx context.Context, client byte, count int) int32 {
 			var answered atomic.Int32
 			for range count {
 				go func() {
-					if h.hold(ctx, [32]byte{client}, func() reply.Kind { return reply.Running }, func(reply.Kind) {}) {
+					if h.Hold(ctx, [32]byte{client}, func() reply.Kind { return reply.Running }, func(reply.Kind) {}) {
 						answered.Add(1)
 					}
 				}()
@@ -45,7 +45,7 @@ func TestHolderReportsEachStateOnceAndFindsUnannouncedChanges(t *testing.T) {
 		begin := time.Now()
 		states := []reply.Kind{reply.Busy, reply.Running, reply.Busy, reply.Answer}
 		var got []reply.Kind
-		isDue := newHolder().hold(t.Context(), [32]byte{},
+		isDue := NewHolder().Hold(t.Context(), [32]byte{},
 			func() reply.Kind { return states[time.Since(begin)/(10*time.Second)] },
 			func(kind reply.Kind) { got = append(got, kind) })
 		if took := time.Since(begin); !isDue || !slices.Equal(got, states[:2]) || took > 31*time.Second {

@@ -38,14 +38,14 @@ type Inbox struct {
 
 	acceptedEvents acceptedEvents
 	pendingEvents  pendingEvents
-	heldOutcomes   *holder       // answers that wait for the handlers of an event
-	heldValues     *holder       // answers that wait for the handlers of a value
+	heldOutcomes   *Holder       // answers that wait for the handlers of an event
+	heldValues     *Holder       // answers that wait for the handlers of a value
 	droppedQueries atomic.Uint64 // queries that were lost because the runner was too slow
 }
 
 // New returns an inbox for the runner at the other end of l. It forwards all events until SetFilter is called.
 func New(l *link.Link, runner Runner) *Inbox {
-	in := &Inbox{link: l, runner: runner, heldOutcomes: newHolder(), heldValues: newHolder()}
+	in := &Inbox{link: l, runner: runner, heldOutcomes: NewHolder(), heldValues: NewHolder()}
 	in.pendingEvents.keys = make(map[uint64][][16]byte)
 	in.filter.Store(&link.EventFilter{All: true})
 	return in

@@ -102,7 +102,7 @@ func TestHeldAnswerWithoutAHandler(t *testing.T) {
 					in.NoteAccepted(e)
 					check(t, in.SendEvent(e, false))
 				})
-				isDue := in.heldOutcomes.hold(t.Context(), e.ClientKey, in.watchEvent(e.ID), func(reply.Kind) {})
+				isDue := in.heldOutcomes.Hold(t.Context(), e.ClientKey, in.watchEvent(e.ID), func(reply.Kind) {})
 				if got := time.Since(start); !isDue || got != c.want {
 					t.Errorf("got %t after %v, want an answer after %v", isDue, got, c.want)
 				}

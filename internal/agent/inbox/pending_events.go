@@ -51,15 +51,15 @@ func (in *Inbox) ApplyProgress(m *link.Progress) {
 		in.acknowledgeEvents(in.pendingEvents.takeEventKeys(m.ReleasedEvents)...)
 	}
 	if m.HasValueChange {
-		in.heldValues.notify()
+		in.heldValues.Notify()
 	}
-	in.heldOutcomes.notify()
+	in.heldOutcomes.Notify()
 }
 
 // acknowledgeEvents reports that these events need not be delivered again after a restart.
 func (in *Inbox) acknowledgeEvents(keys ...[16]byte) {
 	in.acceptedEvents.removeEvents(keys...)
-	in.heldOutcomes.notify()
+	in.heldOutcomes.Notify()
 	pending := &in.pendingEvents
 	pending.mu.Lock()
 	acknowledged := pending.onAcknowledged

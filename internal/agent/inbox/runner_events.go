@@ -111,7 +111,7 @@ func (in *Inbox) JudgeExpired(ctx context.Context, events []secgossip.Event) (is
 	for _, e := range events {
 		in.acceptedEvents.removeEvents(e.Key())
 	}
-	in.heldOutcomes.notify()
+	in.heldOutcomes.Notify()
 	if err == nil && len(isMissed) != len(events) {
 		return nil, link.ErrInvalid
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/runs/await"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 const waitsLastWithJobs = "waits last as long as their jobs"
 
-// longRun exceeds await.MaxSilence, and is below the time after which a command counts as stuck.
+// longRun exceeds outcome.MaxSilence, and is below the time after which a command counts as stuck.
 const longRun = 9 * time.Minute
 
 // startLongRelease runs a command for a release that takes longRun. The command calls the first host.
@@ -31,7 +31,7 @@ func (s *step) waitForLongJobs() {
 	at, h := s.members[0], s.members[1]
 	for _, line := range []string{"event --node " + h.name, "event --rolling 1 --node " + h.name} {
 		ended := s.startLongRelease(line)
-		time.Sleep(await.MaxSilence - 5*time.Second)
+		time.Sleep(outcome.MaxSilence - 5*time.Second)
 		at.killAgent()
 		time.Sleep(10 * time.Second)
 		at.startAgent()
@@ -52,7 +52,7 @@ func (s *step) waitForDeadHost() {
 	lostAt := time.Now()
 	r := <-ended
 	took := time.Since(lostAt)
-	hasEndedInTime := took >= await.MaxSilence && took < await.MaxSilence+detectionTime+time.Minute
+	hasEndedInTime := took >= outcome.MaxSilence && took < outcome.MaxSilence+detectionTime+time.Minute
 	isHintSafe := strings.Contains(r.stderr, "outcome --wait") && !strings.Contains(r.stderr, "fire")
 	s.expectf(waitsLastWithJobs, r.code == exitSilent && hasEndedInTime && isHintSafe, "after %v: %v", took, r)
 }

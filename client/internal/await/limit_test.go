@@ -10,8 +10,8 @@ import (
 
 func TestReportsRenewOnlyALimitThatIsNotFixed(t *testing.T) {
 	for _, test := range []struct{ fixed, reportsFor, expected time.Duration }{
-		{0, 0, MaxSilence},
-		{0, time.Hour, time.Hour + MaxSilence},
+		{0, 0, outcome.MaxSilence},
+		{0, time.Hour, time.Hour + outcome.MaxSilence},
 		{0, 100 * time.Hour, outcome.MaxRunTime},
 		{time.Minute, time.Hour, time.Minute},
 		{time.Hour, 0, time.Hour},

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/agent/inbox"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -16,7 +17,7 @@ import (
 
 // lightHost is a host without a node. It holds answers with a real Holder.
 type lightHost struct {
-	holder *Holder
+	holder *inbox.Holder
 	ctx    context.Context // ends with the present run of the agent
 	stop   context.CancelFunc
 
@@ -37,7 +38,7 @@ type lightCluster struct {
 func newLightCluster(t *testing.T, size int) *lightCluster {
 	c := &lightCluster{t: t, hosts: make(map[string]*lightHost), changes: make(chan Change, 8)}
 	for i := range size {
-		h := &lightHost{holder: NewHolder()}
+		h := &lightHost{holder: inbox.NewHolder()}
 		h.ctx, h.stop = context.WithCancel(t.Context())
 		c.hosts[fmt.Sprint("n", i)] = h
 	}

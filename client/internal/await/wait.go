@@ -1,3 +1,8 @@
+// Package await lets a client wait for the handlers of many hosts without polling.
+//
+// The client sends a held query, the built-in query rpcauth.WaitQuery. Each host holds (delays) its answer until its
+// handlers have ended. The client asks again only if a host was silent, has restarted, or cannot hold its answer
+// ([Wait]). Section 5.6 of docs/internals/delivery.md is the specification.
 package await
 
 import (
@@ -17,9 +22,9 @@ const (
 	// probably crowded with waits, which must leave room for new events.
 	minUnheldPause, maxUnheldPause = 2 * time.Second, 30 * time.Second
 
-	// followDelay is the delay before Wait subscribes to member changes, so that a short wait needs no stream. It is
-	// shorter than reportDelay, so that the stream is open before any host reports a held answer.
-	followDelay = reportDelay / 2
+	// followDelay is the delay before Wait subscribes to member changes, so that a short wait needs no stream. Hosts
+	// report a held answer after twice this time, so the stream is open before any report.
+	followDelay = 100 * time.Millisecond
 )
 
 // Question describes one query of a wait.

@@ -6,22 +6,18 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
-// MaxSilence is how long a wait without a fixed limit lasts after the latest report of a queued or running job. It
-// exceeds question.HoldTimeout, after which each host is asked again.
-const MaxSilence = 5 * time.Minute
-
 // Limit holds the time at which a wait ends. It is not safe for concurrent use.
 type Limit struct {
 	deadline time.Time
 	latest   time.Time // Renew moves deadline no further than this
 }
 
-// NewLimit returns a limit that ends after a fixed time. If that time is zero, the limit ends MaxSilence after the
-// latest call of Renew, and after outcome.MaxRunTime at most.
+// NewLimit returns a limit that ends after a fixed time. If that time is zero, the limit ends outcome.MaxSilence
+// after the latest call of Renew, and after outcome.MaxRunTime at most.
 func NewLimit(fixed time.Duration) *Limit {
 	now := time.Now()
 	if fixed == 0 {
-		return &Limit{deadline: now.Add(MaxSilence), latest: now.Add(outcome.MaxRunTime)}
+		return &Limit{deadline: now.Add(outcome.MaxSilence), latest: now.Add(outcome.MaxRunTime)}
 	}
 	return &Limit{deadline: now.Add(fixed), latest: now.Add(fixed)}
 }
@@ -29,7 +25,7 @@ func NewLimit(fixed time.Duration) *Limit {
 // Renew records that a job is queued or running. It has no effect on a fixed limit.
 func (l *Limit) Renew() {
 	if l.deadline.Before(l.latest) {
-		l.deadline = time.Now().Add(min(MaxSilence, time.Until(l.latest)))
+		l.deadline = time.Now().Add(min(outcome.MaxSilence, time.Until(l.latest)))
 	}
 }
 
