@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// auditorGrants are the grants that docs/reference/commands.md gives to an auditor.
+// auditorGrants are the grants of an auditor who also runs `audit verify`.
 var auditorGrants = []rpcauth.Grant{"audit:read", "keys:read", "members:read", "query:_witness"}
 
 // Only two admitted calls have Mutates. RenewClient renews the caller's own token, and AskQuery has the next test.

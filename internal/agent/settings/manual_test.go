@@ -24,7 +24,7 @@ func TestManualListsTheSettingsOfTheAgent(t *testing.T) {
 }
 
 func TestManualListsTheSettingsOfAHandler(t *testing.T) {
-	const page, heading = "../../../docs/reference/handlers.md", "## A handler with settings of its own"
+	const page, heading = "../../../docs/reference/jobs.md", "## Handlers"
 	pages.Compare(t, "settings", pages.FirstColumn(t, page, heading), namesOf(handlerKeys(new(handler.Spec), nil)))
 	texts := map[string]string{
 		"timeout":     handler.DefaultTimeout.String(),
@@ -52,6 +52,6 @@ func TestManualListsTheSettingsOfAHandler(t *testing.T) {
 }
 
 func TestManualListsTheSettingsOfAnAction(t *testing.T) {
-	listed := pages.FirstColumn(t, "../../../docs/reference/actions.md", "## Keys")
+	listed := pages.FirstColumn(t, "../../../docs/reference/jobs.md", "## Actions")
 	pages.Compare(t, "settings", listed, namesOf(new(actionEntry).keys()))
 }

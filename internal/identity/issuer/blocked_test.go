@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// These tests follow "If a keeper refuses all invitations" in docs/reference/invite.md.
+// These tests follow "A keeper refuses all invitations" in docs/reference/evict.md.
 
 func TestClosedInvitationsBlockUntilTheirFileIsRemoved(t *testing.T) {
 	l := newLab(t, "admin")

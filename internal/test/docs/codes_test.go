@@ -13,6 +13,6 @@ const codesHeading = "\n## Codes\n"
 func TestTroubleshootingListsEachCode(t *testing.T) {
 	t.Chdir(manualFolder)
 	_, section, _ := strings.Cut(read(t, "reference/troubleshooting.md"), codesHeading)
-	cells := allMatches(`(?m)^\| (.+?) \| .+ \|$`, section)
+	cells := allMatches(`(?m)^\| .+? \| (.+) \|$`, section)
 	compare(t, "codes", allMatches("`([^`]+)`", strings.Join(cells, " ")), problem.Codes())
 }

@@ -12,6 +12,19 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
+func TestAuditRecommendsFilesThatExist(t *testing.T) {
+	t.Chdir(manualFolder)
+	for _, heading := range []string{"## If you have one afternoon", "## Order of reading"} {
+		for _, row := range rows(t, "internals/audit.md", heading) {
+			for file := range strings.SplitSeq(row[1], ", ") {
+				if _, err := os.Stat("../" + file); err != nil {
+					t.Errorf("%s: got %v, want each file to exist", heading, err)
+				}
+			}
+		}
+	}
+}
+
 func TestAuditListsEachInputFromOtherNodes(t *testing.T) {
 	t.Chdir(manualFolder)
 	const page = "internals/audit.md"

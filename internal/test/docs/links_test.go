@@ -16,7 +16,7 @@ func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
 		if err != nil || !entry.Type().IsRegular() || !isShipped(path) {
 			return err
 		}
-		for _, link := range allMatches(`\bdocs/([\w/-]+\.md(?:#[\w-]+)?)`, read(t, path)) {
+		for _, link := range allMatches(`\b((?:guides|reference|internals)/[\w.-]+\.md(?:#[\w-]+)?)`, read(t, path)) {
 			count++
 			page, anchor, _ := strings.Cut(link, "#")
 			text, err := os.ReadFile(page)
@@ -31,8 +31,9 @@ func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
 	}
 }
 
-// isShipped reports whether a file is source code of the product, a help text or a part of the packages.
+// isShipped reports whether a file is source code of the product, a help text, an example or a part of
+// the packages.
 func isShipped(path string) bool {
-	return strings.HasPrefix(path, "../packaging/") ||
+	return strings.HasPrefix(path, "../packaging/") || strings.HasPrefix(path, "../examples/") ||
 		slices.Contains([]string{".go", ".proto", ".txt"}, filepath.Ext(path)) && !strings.HasSuffix(path, "_test.go")
 }

@@ -42,3 +42,18 @@ func TestApplyAcceptsOurOwnJobs(t *testing.T) {
 		t.Errorf("got %v, expected no two jobs for one query", err)
 	}
 }
+
+func TestRecipesListEachFolderOfTheExample(t *testing.T) {
+	t.Chdir(manualFolder)
+	entries, err := os.ReadDir("../examples/site")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var folders []string
+	for _, entry := range entries {
+		if entry.IsDir() {
+			folders = append(folders, entry.Name())
+		}
+	}
+	compare(t, "folders", firstColumn(t, "guides/recipes.md", "## Folders"), folders)
+}

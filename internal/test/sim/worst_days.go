@@ -76,7 +76,7 @@ func (s *step) loseFirstKeeper() {
 	lost.startAgent()
 }
 
-// signTrustList treats the first keeper as stolen while another host is off, as in stolen-keeper.md. The stolen
+// signTrustList treats the first keeper as stolen while another host is off, as in emergency.md. The stolen
 // keeper keeps running.
 func (s *step) signTrustList() {
 	stolen, next := s.members[0], s.pickSuccessor()
@@ -112,7 +112,7 @@ func (s *step) signTrustList() {
 	s.admin, s.ci = s.enrollClient("new-admin", "admin"), nil
 }
 
-// replaceRootKey runs `pki rotate` while a host is off, as in docs/guides/root.md. That host must follow when it
+// replaceRootKey runs `pki rotate` while a host is off, as in docs/guides/keys.md. That host must follow when it
 // returns.
 func (s *step) replaceRootKey() {
 	first, others := s.members[0], s.membersWhere(func(h *host) bool { return !h.isKeeper })

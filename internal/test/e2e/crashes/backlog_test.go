@@ -11,7 +11,7 @@ import (
 
 // The steps in this file cause a fault while an event waits in its queue.
 
-// actionPause is the time between two runs of an action, as docs/reference/actions.md states it.
+// actionPause is the time between two runs of an action, as docs/reference/jobs.md states it.
 const actionPause = 2 * time.Second
 
 // hold keeps the run for r from finishing on a host, until release is called.

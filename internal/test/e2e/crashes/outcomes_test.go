@@ -74,7 +74,7 @@ func (tr *trial) judgeOutcome(n *lab.Node, r *request) error {
 	return errors.New("want a run")
 }
 
-// canBeReplaced reports whether docs/reference/order.md lets a later request replace r.
+// canBeReplaced reports whether docs/reference/events.md lets a later request replace r.
 func (tr *trial) canBeReplaced(r *request) bool {
 	return (r.canCoalesce || r.job.takesVersion()) && tr.hasReplacingSuccessor(r)
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
-const deployPage = "docs/guides/deploy.md"
-
 // firstHosts are the hosts of the manual's first cluster.
 var firstHosts = []string{"web-1", "web-2", "web-3"}
 
@@ -25,6 +23,24 @@ func (h hosts) writeHostsFile(folders string, targets ...string) {
 	h["web-1"].Write("root/site/hosts", text, 0o644)
 }
 
+// copyExamples copies examples/site to web-1, which stands in for the laptop. It keeps an earlier copy.
+func (h hosts) copyExamples() {
+	m := h["web-1"]
+	if _, err := os.Stat(m.Path("root/site/all")); err == nil {
+		return
+	}
+	if err := os.CopyFS(m.Path("root/site"), os.DirFS("../../../../examples/site")); err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+// applyExamples gives folders of examples/site to the targets.
+func (h hosts) applyExamples(targets []string, folders ...string) {
+	h.copyExamples()
+	h.writeHostsFile(strings.Join(folders, " "), targets...)
+	run(h["web-1"], "secgossip apply site/hosts")
+}
+
 // runDeployGuide runs sections of the guide for some hosts. web-1 has the administrator's client, so it runs the
 // commands of the laptop.
 func (h hosts) runDeployGuide(t *testing.T, targets []string, sections ...string) {
@@ -35,7 +51,6 @@ func (h hosts) runDeployGuide(t *testing.T, targets []string, sections ...string
 			t.Fatalf("%s has no commands in a section %q", deployPage, section)
 		}
 		for _, s := range steps {
-			s.script = strings.ReplaceAll(s.script, "https://releases.example.org", "http://"+addresses["web-3"]+":8080")
 			if s.hosts[0] == "laptop" {
 				h.runStep(t, deployPage, s, "web-1")
 				continue
@@ -52,10 +67,14 @@ func (h hosts) setUpDeploys(t *testing.T, targets ...string) {
 	if _, err := exec.LookPath("git"); err != nil {
 		missing.SkipPrivilegedf(t, "%v", err)
 	}
+	h.copyExamples()
 	for _, name := range targets {
 		configureSudo(h[name])
+		for range 2 { // a second run must do no harm
+			run(h["web-1"], "ssh root@"+addresses[name]+" sh -e < site/trial-app.sh")
+		}
 	}
-	h.runDeployGuide(t, targets, "A service for a trial", "Set up each host")
+	h.runDeployGuide(t, targets, "Set up each host")
 }
 
 // expectRelease checks that the trial service answers on the targets, runs a release, and shows no repository.
@@ -109,7 +128,13 @@ func TestThreeHostsDeployAfterTheGuides(t *testing.T) {
 		out, err := h["web-1"].Run("curl", "-fsS", site)
 		return out, err == nil
 	})
-	h.runDeployGuide(t, firstHosts, "Download in the handler")
+	for _, m := range h {
+		run(m, readCommentedCode(t, "examples/site/static/config.d/deploy.yaml"))
+	}
+	h.copyExamples()
+	const script = "site/static/handlers/deploy"
+	h["web-1"].Write("root/"+script, redirect(t, readPage(t, "examples/"+script), releaseServer, site), 0o755)
+	h.applyExamples(firstHosts, "static")
 	h["web-1"].MustRun("secgossip", "set", "--wait", "deploy", "v1.2.3")
 	h.runSections(t, firstHostPage, nil, "Put the root key away")
 	for name, m := range h {

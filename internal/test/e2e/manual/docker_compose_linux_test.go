@@ -13,7 +13,7 @@ var composeProgram = flag.String("compose", "", "`PATH` of Docker Compose, to ru
 // appImage is the name of the image in testdata/compose/compose.yaml, without a tag.
 const appImage = "127.0.0.1:5000/app"
 
-// composeHost is a host with a Docker engine and the guide's action for Compose.
+// composeHost is a host with a Docker engine and the example job for Compose.
 type composeHost struct {
 	*machine.Machine
 }
@@ -34,7 +34,7 @@ func newComposeHost(t *testing.T, releases ...string) composeHost {
 	host.Install("testdata/compose/compose.yaml", "root/compose.yaml")
 	run(host.Machine, "install -D -m 644 compose.yaml /opt/app/compose.yaml")
 	host.MustRun("useradd", "--system", "--groups", "docker", "deploy")
-	h.runDeployGuide(t, []string{"web-1"}, "With Docker Compose")
+	h.applyExamples([]string{"web-1"}, "compose")
 	return host
 }
 

@@ -12,8 +12,6 @@ import (
 
 var packagesFolder = flag.String("packages", "", "`FOLDER` with the image to run on a real Docker engine")
 
-const containersPage = "docs/guides/containers.md"
-
 // findImage returns the path of the image for this processor. It skips the test without the -packages flag.
 func findImage(t *testing.T) string {
 	t.Helper()
@@ -30,22 +28,22 @@ func findImage(t *testing.T) string {
 // readContainerCommands returns the first block of the page that contains text.
 func readContainerCommands(t *testing.T, text string) string {
 	t.Helper()
-	for _, s := range stepsOf(t, containersPage) {
+	for _, s := range stepsOf(t, installPage) {
 		if strings.Contains(s.script, text) {
 			return s.script
 		}
 	}
-	t.Fatalf("%s has no commands with %q", containersPage, text)
+	t.Fatalf("%s has no commands with %q", installPage, text)
 	return ""
 }
 
 // readContainerAdvice returns the inline code that follows words in the page.
 func readContainerAdvice(t *testing.T, words string) string {
 	t.Helper()
-	page := strings.Join(strings.Fields(readPage(t, containersPage)), " ")
+	page := strings.Join(strings.Fields(readPage(t, installPage)), " ")
 	_, rest, isFound := strings.Cut(page, words+" `")
 	if !isFound {
-		t.Fatalf("%s has no code after %q", containersPage, words)
+		t.Fatalf("%s has no code after %q", installPage, words)
 	}
 	code, _, _ := strings.Cut(rest, "`")
 	return code

@@ -1,20 +1,18 @@
 package manual
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
 )
 
+// releaseServer is the address from which the example for static files downloads.
+const releaseServer = "https://releases.example.org"
+
 func TestDownloadHandlerUnpacksOnlyACompleteArchive(t *testing.T) {
 	f := newFolder(t, "curl", "gzip", "tar")
-	match := regexp.MustCompile(`(?s)handlers/deploy <<'END'\n(.*?)\nEND`).FindStringSubmatch(readPage(t, deployPage))
-	if match == nil {
-		t.Fatalf("%s has no handler", deployPage)
-	}
-	recipe := redirect(t, match[1], "https://releases.example.org", "file://$HOME")
+	recipe := redirect(t, readPage(t, "examples/site/static/handlers/deploy"), releaseServer, "file://$HOME")
 	f.addProgram("deploy", redirect(t, recipe, "/srv/app", "app"))
 	f.mustRun(`
 		mkdir app

@@ -14,38 +14,39 @@ func (h hosts) awaitOnLaptop(count string) {
 
 func TestGuidesForLostHostsWorkFromTheLaptop(t *testing.T) {
 	h := newHostsWithSSH(t)
-	h.run(t, "docs/guides/getting-started.md", nil)
-	h.run(t, "docs/guides/add-host.md", nil)
+	h.createClusterFromLaptop(t)
+	h.runSections(t, hostsPage, nil, "Add a host")
 	h.awaitOnLaptop("4")
-	h.runSections(t, "docs/guides/remove-host.md", nil, "") // the steps before the first heading
-	h.run(t, "docs/guides/certificates.md", nil)
+	h.runSections(t, hostsPage, nil, "Remove a host", "A host was off for more than a month")
+	h.runSections(t, keysPage, nil, "A client has expired")
 	h.awaitOnLaptop("3")
-	h.run(t, "docs/guides/keepers.md", map[string]func(){
-		"Retire or replace a lost keeper": func() { loseDisk(h["web-3"]) },
-		"A reinstalled keeper":            func() { loseDisk(h["web-1"]) },
-	})
+	h.runSections(t, hostsPage, nil, "Add a keeper")
+	loseDisk(h["web-3"])
+	h.runSections(t, hostsPage, nil, "Retire a keeper")
+	loseDisk(h["web-1"])
+	h.runSections(t, hostsPage, nil, "A reinstalled keeper")
 	h.awaitOnLaptop("2")
 }
 
 func TestGuidesForTheftsWorkFromTheLaptop(t *testing.T) {
 	h := newHostsWithSSH(t)
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterFromLaptop(t)
 	h["laptop"].MustRun("sh", "-c", "cd; mv .config/secgossip thief")
-	h.runSections(t, "docs/guides/stolen.md", nil, "The laptop with the root key")
+	h.runSections(t, emergencyPage, nil, "The laptop with the root key")
 	h.onLaptop(4, "secgossip --home thief members")
 	h.awaitOnLaptop("3")
-	h.run(t, "docs/guides/stolen-keeper.md", nil)
+	h.runSections(t, emergencyPage, nil, "A keeper")
 	h.awaitOnLaptop("2")
+	h.runSections(t, keysPage, nil, "Replace the root key")
+
+	// A copy of the home has the same files as a backup.
 	const callWithBackup = "secgossip --home finder members"
-	h.run(t, "docs/guides/root.md", map[string]func(){
-		"After the loss of a backup": func() { // the home has the same files as a backup
-			h.onLaptop(0, "cp -Rp .config/secgossip finder && "+callWithBackup)
-		},
-		"Replace a lost root key": func() {
-			h.onLaptop(4, callWithBackup)
-			h.awaitOnLaptop("2")
-		},
-	})
+	h.onLaptop(0, "cp -Rp .config/secgossip finder && "+callWithBackup)
+	h.runSections(t, emergencyPage, nil, "A backup")
+	h.onLaptop(4, callWithBackup)
+	h.awaitOnLaptop("2")
+
+	h.runSections(t, emergencyPage, nil, "The root key is lost")
 	h.onLaptop(0, "secgossip --home new-cluster members", "web-2 .*alive")
 }
 

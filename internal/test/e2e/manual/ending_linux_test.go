@@ -11,12 +11,12 @@ import (
 func TestSuccessorTakesTheClusterOver(t *testing.T) {
 	h := newHostsWithSSH(t)
 	const inDefaultHome = "secgossip --home .config/secgossip "
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterFromLaptop(t)
 	h.onLaptop(0, inDefaultHome+"invite client monitor --grant members:read | secgossip --home monitor enroll")
 	h.onLaptop(0, inDefaultHome+"invite client bob --grant admin | secgossip --home successor enroll")
 	h.onLaptop(0, "mv .config/secgossip predecessor && mv successor .config/secgossip")
 
-	h.runSections(t, "docs/guides/backup.md", nil, "Hand the cluster over")
+	h.runSections(t, keysPage, nil, "Hand the cluster over")
 
 	h.awaitOnLaptop("3")
 	h.onLaptop(0, "secgossip --home monitor members")
@@ -52,9 +52,9 @@ func TestCompleteRemovalLeavesNothingBehind(t *testing.T) {
 	for _, name := range names {
 		adoptAsPackage(t, h[name])
 	}
-	h.run(t, "docs/guides/getting-started.md", nil)
+	h.createClusterFromLaptop(t)
 
-	h.runSections(t, "docs/guides/remove-host.md", nil, "Remove everything")
+	h.runSections(t, hostsPage, nil, "Remove everything")
 
 	const listRemains = `find /etc /run /usr/local /var/lib /root -name '*secgossip*'
 		grep -h ^secgossip: /etc/passwd /etc/group; grep -shx secgossip /proc/[0-9]*/comm; true`

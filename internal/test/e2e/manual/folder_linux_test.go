@@ -80,13 +80,13 @@ func (f folder) addProgram(name, script string) {
 	f.mustRun(`mkdir -p bin; echo "#!$BASH -e" | cat - .script > bin/` + name + "; chmod +x bin/" + name)
 }
 
-// readRunBlock returns the command of the first action with this name in a page or a settings file.
-func readRunBlock(t *testing.T, page, name string) string {
+// readRunBlock returns the command of an action in a settings file.
+func readRunBlock(t *testing.T, file, name string) string {
 	t.Helper()
 	block := regexp.MustCompile(`(?m)^  ` + name + `:\n(?:    .*\n)*?    run: \|\n((?:      .*\n)+)`)
-	match := block.FindStringSubmatch(readPage(t, page))
+	match := block.FindStringSubmatch(readPage(t, file))
 	if match == nil {
-		t.Fatalf("%s has no action %s", page, name)
+		t.Fatalf("%s has no action %s", file, name)
 	}
 	return match[1]
 }

@@ -34,7 +34,7 @@ func newCheckout(t *testing.T) folder {
 	}))
 	t.Cleanup(service.Close)
 	port := service.URL[strings.LastIndex(service.URL, ":"):]
-	recipe := redirect(t, readRunBlock(t, deployPage, "deploy"), "/srv/app", "~/app")
+	recipe := redirect(t, readRunBlock(t, "examples/site/app/config.d/deploy.yaml", "deploy"), "/srv/app", "~/app")
 	f.addProgram("deploy", redirect(t, recipe, ":8080", port))
 	f.addProgram("sudo", restartApp)
 	f.addProgram("commit", commitPage)

@@ -25,7 +25,7 @@ func newListHost(t *testing.T) *machine.Machine {
 func readAction(t *testing.T, name string) string {
 	t.Helper()
 	var settings struct{ Actions map[string]string }
-	if err := yaml.Unmarshal([]byte(blockAfter(t, recipePath(name))), &settings); err != nil {
+	if err := yaml.Unmarshal([]byte(readPage(t, recipePath(name))), &settings); err != nil {
 		t.Fatal(err)
 	}
 	if settings.Actions[name] == "" {
@@ -67,7 +67,7 @@ func TestNginxAcceptsTheListWithoutHosts(t *testing.T) {
 		missing.SkipPrivilegedf(t, "%v", err)
 	}
 	m := newListHost(t)
-	proxy := blockAfter(t, "/etc/nginx/conf.d/web.conf")
+	proxy := readCommentedCode(t, recipePath("nginx"))
 	m.Write("etc/nginx/nginx.conf", "pid /run/nginx.pid;\nevents {}\nhttp {\n"+proxy+"\n}\n", 0o644)
 	m.MustRun("sh", "-ec", readAction(t, "nginx"))
 	m.MustRun("sh", "-c", "mkdir -p /var/log/nginx /var/lib/nginx && systemctl start nginx")

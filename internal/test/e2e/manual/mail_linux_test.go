@@ -29,7 +29,7 @@ systemd-run --unit=mail --service-type=forking postfix start`)
 	m.MustRun("sh", "-c", "secgossip invite web-2 >/mnt/invitation")
 	h["web-2"].MustRun("sh", "-c", "secgossip enroll --start --advertise "+addresses["web-2"]+" </mnt/invitation")
 	h.awaitMembers("web-1", "web-1", "web-2")
-	h.applyRecipes(t, "mail")
+	h.applyExamples([]string{"web-1"}, "mail")
 
 	h["web-2"].CutPower()
 	m.Await("the mail about web-2", func() (string, bool) {

@@ -7,13 +7,13 @@ import (
 )
 
 func TestNightlyJobReportsAHostThatIsOff(t *testing.T) {
-	const page = "docs/guides/nightly.md"
 	h := newHostsWithExamples(t)
 	for _, name := range firstHosts {
 		h[name].MustRun("mkdir", "-p", "/var/backups", "/home")
 	}
-	h.runSections(t, page, nil, "Install the job", "Fire it from cron")
-	jobs := regexp.MustCompile(`(?m)^\d+ \d+ \* \* \* (.*)$`).FindAllStringSubmatch(readPage(t, page), -1)
+	h.addFolders("nightly", firstHosts...)
+	h.runSections(t, recipesPage, nil, "A nightly job")
+	jobs := regexp.MustCompile(`(?m)^\d+ \d+ \* \* \* (.*)$`).FindAllStringSubmatch(readPage(t, recipesPage), -1)
 	if len(jobs) != 2 {
 		t.Fatalf("got %d cron jobs, expected 2", len(jobs))
 	}
@@ -32,7 +32,7 @@ func TestNightlyJobReportsAHostThatIsOff(t *testing.T) {
 	h["web-3"].MustRun("sh", "-c", "sleep 5; systemctl start secgossip") // the event expires meanwhile
 	h.awaitMembers("web-1", firstHosts...)
 
-	h.runSections(t, page, nil, "Retry")
+	h.runSections(t, recipesPage, nil, "Retry a failed night")
 	expectMail(morning, "")
 	expectMail(night, "")
 
