@@ -2,6 +2,7 @@ package netprocess
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/limit/pace"
@@ -21,6 +22,7 @@ func (p *process) handleRevocations(revocations []secgossip.Revocation) {
 			Action: "revocation", Actor: revocation.Keeper, Name: revocation.Name, Detail: detail,
 		})
 	}
+	p.observer.hub.RecordClientEvictions(time.Now(), revocations)
 	p.runInBackground(p.applyTrustChange)
 }
 

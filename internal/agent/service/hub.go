@@ -57,7 +57,11 @@ const (
 const maxSubscribers = 64
 
 // NewHub returns a hub without streams.
-func NewHub() *Hub { return &Hub{subscribers: make(map[*Subscriber]struct{})} }
+func NewHub() *Hub {
+	h := &Hub{subscribers: make(map[*Subscriber]struct{})}
+	h.history.hosts.latest = make(map[string]*secgossipv1.EventRecord)
+	return h
+}
 
 // Subscribe opens a stream for the records that match filters. It returns false if too many streams are open.
 func (h *Hub) Subscribe(filters []handler.Filter, withHistory bool) (*Subscriber, bool) {
@@ -90,8 +94,7 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 		if !matchesFilters(s.filters, e) {
 			continue
 		}
-		isJoinOrFailure := e.Kind == handler.KindMemberJoin || e.Kind == handler.KindMemberFailed
-		if s.hasHistory && (len(changes) > 0 || isJoinOrFailure) {
+		if s.hasHistory && (len(changes) > 0 || isHostChange(e.Kind)) {
 			for _, change := range changes { // the stream continues the history
 				s.enqueueRecord(sizedRecord{change, proto.Size(change)})
 			}
