@@ -57,6 +57,23 @@ func (b *Browser) Type(text string) {
 	}
 }
 
+// Paste inserts a text into the focused element at once.
+func (b *Browser) Paste(text string) { b.call("Input.insertText", params{"text": text}, nil) }
+
+// Click clicks the middle of the first element for a CSS selector. count is 2 for the second click of a double click.
+func (b *Browser) Click(selector string, count int) {
+	var x, y float64
+	box := b.Evaluate(fmt.Sprintf(`(box => [box.x + box.width / 2, box.y + box.height / 2].join(' '))(
+		document.querySelector(%q).getBoundingClientRect())`, selector))
+	if _, err := fmt.Sscan(box, &x, &y); err != nil && b.err == nil {
+		b.err = fmt.Errorf("cannot click %s: %s", selector, box)
+	}
+	for _, kind := range []string{"mousePressed", "mouseReleased"} {
+		event := params{"type": kind, "x": x, "y": y, "button": "left", "clickCount": count}
+		b.call("Input.dispatchMouseEvent", event, nil)
+	}
+}
+
 // PressEnter presses the key Enter.
 func (b *Browser) PressEnter() { b.pressKey("Enter", "\r", 13) }
 

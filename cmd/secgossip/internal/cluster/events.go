@@ -23,6 +23,7 @@ type Event struct {
 	Keeper    string    `json:"keeper,omitempty"`
 
 	targets *eventTargets // only in a Snapshot; nil if the agent has not recorded them
+	arrival string        // see MemberEvent.arrival
 }
 
 // EventOf converts an event record of the API.
@@ -42,7 +43,7 @@ func EventOf(record *secgossipv1.EventRecord) Event {
 			e.GetNumber(), e.GetAction(), e.GetReason(), e.GetKeeper()
 	}
 	if m := record.GetMember(); m != nil {
-		view.Type = m.GetType()
+		view.Type, view.arrival = m.GetType(), m.GetArrival()
 		view.Members = MembersOf(m.GetMembers())
 	}
 	return view

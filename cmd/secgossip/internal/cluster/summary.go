@@ -15,6 +15,14 @@ import (
 // maxNamedHosts limits the hosts that one phrase lists by name.
 const maxNamedHosts = 3
 
+// JoinFewHosts lists the first names, and counts the others. It does not replace a single name with a number.
+func JoinFewHosts(names []string) string {
+	if len(names) == maxNamedHosts+1 {
+		return strings.Join(names, ", ")
+	}
+	return scalar.JoinAtMost(names, ", ", maxNamedHosts)
+}
+
 // CompareWords orders the words of package verdict by urgency, the most urgent first.
 func CompareWords(a, b string) int {
 	rank := func(word string) int {
@@ -47,7 +55,7 @@ func SummarizeHosts(wordByHost map[string]string) (word, text string) {
 	}
 	var phrases []string
 	for _, each := range slices.SortedFunc(maps.Keys(hosts), CompareWords) {
-		names := scalar.JoinAtMost(hosts[each], ", ", maxNamedHosts)
+		names := JoinFewHosts(hosts[each])
 		if each == verdict.WordDone && len(hosts[each]) >= maxNamedHosts {
 			names = fmt.Sprint(len(hosts[each]), " hosts")
 		}

@@ -2,13 +2,13 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 const (
@@ -48,38 +48,24 @@ func (w *Watcher) addBatch(batch *secgossipv1.StreamEventsResponse, isHistory bo
 	})
 }
 
-// addRecords adds records, which are oldest first. It changes no slice of an earlier view.
+// addRecords adds records, which are oldest first. It omits the parts that the agent does not store, so that each
+// console shows the same list. It changes no slice of an earlier view.
 func (s *Snapshot) addRecords(records []*secgossipv1.EventRecord, isHistory bool) {
 	events := []Event{}
 	for _, record := range slices.Backward(records) {
 		event := EventOf(record)
 		event.targets = compileTargets(record.GetUser().GetTargets())
-		events = append(events, event)
+		if len(event.Payload) > rpcauth.MaxEventPayload {
+			event.Payload = nil
+		}
+		if event.isStored() {
+			events = append(events, event)
+		}
 	}
-	if isHistory {
-		events = mergeHistory(events, s.Events)
-	} else {
+	if !isHistory {
 		events = append(events, s.Events...)
 	}
 	s.Events = events[:min(len(events), maxWatchedEvents)]
-}
-
-// mergeHistory returns the events of an agent's history, with the earlier events that it lacks, newest first. The
-// history has no queries, and loses its last minute in a crash. Only the history counts for the changes of members,
-// because another agent records the same change with another time.
-func mergeHistory(history, earlier []Event) []Event {
-	identify := func(e Event) string { return fmt.Sprint(e.Type, e.EventID, e.Action, e.Epoch) }
-	isInHistory := make(map[string]bool)
-	for _, e := range history {
-		isInHistory[identify(e)] = true
-	}
-	for _, e := range earlier {
-		if len(e.Members) == 0 && !isInHistory[identify(e)] {
-			history = append(history, e)
-		}
-	}
-	slices.SortStableFunc(history, func(a, b Event) int { return b.SeenAt.Compare(a.SeenAt) })
-	return history
 }
 
 // FollowWarnings keeps the warnings in the view up to date, until ctx ends.

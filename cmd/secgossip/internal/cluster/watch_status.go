@@ -23,7 +23,7 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 	w.updateView(func(view *Snapshot) {
 		if err != nil {
 			w.closeStreams()
-			view.Problem = rpc.ErrorText(w.session.ExplainCallError(err))
+			view.Problem = DescribeError(w.session.ExplainCallError(err))
 			return
 		}
 		if view.Health.Node != "" && view.Health.Node != health.Node { // the client has switched to another agent

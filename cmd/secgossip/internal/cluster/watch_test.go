@@ -56,16 +56,18 @@ func TestWatcherReopensAStalledStream(t *testing.T) {
 	})
 }
 
-func TestRestartOfTheAgentKeepsEvents(t *testing.T) {
+func TestChangesAreOnlyTheRecordsOfTheAgent(t *testing.T) {
 	user := func(id string) *secgossipv1.EventRecord {
 		event := &secgossipv1.UserEvent{EventId: id, Name: id}
 		return &secgossipv1.EventRecord{Seen: timestamppb.Now(), Kind: &secgossipv1.EventRecord_User{User: event}}
 	}
+	query := &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Query{Query: &secgossipv1.Query{Name: "load"}}}
 	var s Snapshot
 	s.addRecords([]*secgossipv1.EventRecord{user("stored"), user("lost")}, false)
 	s.addRecords([]*secgossipv1.EventRecord{user("stored")}, true)
+	s.addRecords([]*secgossipv1.EventRecord{query, user("new")}, false)
 	got := lists.Convert(s.ListChanges(time.Now()), func(c Change) string { return c.Name })
-	if expected := []string{"lost", "stored"}; !slices.Equal(slices.Sorted(slices.Values(got)), expected) {
+	if expected := []string{"new", "stored"}; !slices.Equal(got, expected) {
 		t.Errorf("got %q, expected %q", got, expected)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/lists"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/internal/parse/sanitize"
-	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -80,7 +79,7 @@ func (p TopPage) keyText() string {
 	text := fmt.Sprintf("number %d for %s, used by %d of %d hosts",
 		keys.PrimaryEpoch, formatAge(age), len(keys.Nodes)-len(unconfirmed), len(keys.Nodes))
 	if len(unconfirmed) > 0 {
-		text += "; not confirmed: " + scalar.JoinAtMost(unconfirmed, ", ", maxNamedHosts)
+		text += "; not confirmed: " + cluster.JoinFewHosts(unconfirmed)
 	}
 	return text
 }
@@ -124,7 +123,7 @@ const (
 	problemLines = 2
 )
 
-// failedRunLines returns the last output lines of failed handlers. The runs share their room, because the cause
+// failedRunLines returns the last output lines of failed jobs. The runs share their room, because the cause
 // of a failure is often not in the last line. A taller terminal gets more lines.
 func (p TopPage) failedRunLines() (lines []string) {
 	runs, room := p.View.FailedRuns[:min(len(p.View.FailedRuns), maxProblems)], maxProblems*max(2, (p.Height-16)/8)
@@ -164,10 +163,8 @@ func (p TopPage) memberLines(height int) []string {
 		if m.State == string(secgossip.StateAway) && status == string(secgossip.StatusLeft) {
 			status = m.State // the member is expected to return
 		}
-		since, err := time.Parse(time.RFC3339, m.ChangedAt)
-		// An eviction does not set this time.
-		if err == nil && !cluster.IsLive(m.Status) && m.Status != string(secgossip.StatusEvicted) {
-			status += " for " + roundAge(p.Now.Sub(since))
+		if !m.Since.IsZero() && !cluster.IsLive(m.Status) {
+			status += " for " + roundAge(p.Now.Sub(m.Since))
 		}
 		if m.IsFlapping {
 			status += ", flapping"

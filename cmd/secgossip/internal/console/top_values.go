@@ -17,8 +17,6 @@ const (
 	maxValueLines = 4
 	// maxValueColumns limits the values that have a column in the list of members.
 	maxValueColumns = 2
-	// maxNamedHosts limits the hosts that one phrase lists by name.
-	maxNamedHosts = 3
 	// maxPipedChanges limits the events if the output is not a terminal.
 	maxPipedChanges = 20
 )

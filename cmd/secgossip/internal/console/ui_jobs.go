@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
-	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/question"
 	"github.com/secgossip/secgossip/internal/runs/verdict"
@@ -25,7 +24,7 @@ import (
 
 // explainPageError returns the error of a call as the page shows it.
 func explainPageError(s *session.Session, err error) error {
-	return errors.New(term.SafeText(rpc.ErrorText(s.ExplainCallError(err))))
+	return errors.New(term.SafeText(cluster.DescribeError(s.ExplainCallError(err))))
 }
 
 // askForRuns sends a question for runs, and returns the answers with the reason why they are incomplete.

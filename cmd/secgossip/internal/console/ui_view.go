@@ -11,7 +11,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // HintFormat returns a fix as text, with the user's flags in its commands.
@@ -23,6 +22,7 @@ func BrowserViewOf(current cluster.Snapshot, canFire bool, format HintFormat) ui
 	view := ui.View{
 		Cluster: term.SafeText(h.Cluster), Node: term.SafeText(h.Node),
 		SeenAt: current.SeenAt, Failure: current.DescribeFailure(time.Now()), CanFire: canFire,
+		Age:   time.Since(current.SeenAt).Seconds(),
 		Hosts: lists.Convert(current.Members, pageHostOf), HostsNote: current.MembersNote,
 		Changes: current.ListChanges(time.Now()), ChangesNote: current.DescribeMissingChanges(),
 		Values: lists.Convert(current.Values, pageValueOf), ValuesNote: current.ValuesNote,
@@ -85,11 +85,7 @@ func pageHostOf(m cluster.WatchedMember) ui.Host {
 		Name: term.SafeText(m.Name), Status: m.Status, Detail: cluster.StatusText(m.Member),
 		IsExpected: m.IsExpected(), IsFlapping: m.IsFlapping, IsKeeper: m.Keeper,
 		Path: m.Path, RTT: m.RTT, Tags: make(map[string]string), Version: term.SafeText(m.Release), Epoch: m.Epoch,
-		Key: m.PrincipalKey, IsOverdue: m.IsOverdue,
-	}
-	// Neither an eviction nor a suspicion sets the time of a member.
-	if m.Status != string(secgossip.StatusEvicted) && m.Status != string(secgossip.StatusSuspect) {
-		host.Since = m.Since
+		Key: m.PrincipalKey, IsOverdue: m.IsOverdue, Since: m.Since,
 	}
 	if m.Addr != "" {
 		host.Address = m.Address()

@@ -22,8 +22,8 @@ type console struct {
 	*browser.Browser
 	url   string
 	view  atomic.Pointer[View]
-	fired atomic.Pointer[string]
-	stall sync.RWMutex // blocks each call for the view while it is locked
+	fired chan string  // names and payloads
+	stall sync.RWMutex // blocks each call for the view, and each event, while it is locked
 }
 
 func openConsole(t *testing.T) *console {
@@ -45,7 +45,7 @@ func openConsole(t *testing.T) *console {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &console{Browser: b}
+	c := &console{Browser: b, fired: make(chan string, 10)}
 	page := &Page{
 		View: func() View {
 			c.stall.RLock()
@@ -77,9 +77,14 @@ func openConsole(t *testing.T) *console {
 				{Title: fmt.Sprint("Rotated to ", c.view.Load().Key.Epoch)},
 			}, nil
 		},
-		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
-			c.fired.Store(new(action + " " + input["name"] + " " + input["payload"]))
-			return "sent", nil
+		Fire: func(_ context.Context, name, payload string) (string, error) {
+			c.fired <- name + " " + payload
+			c.stall.RLock()
+			defer c.stall.RUnlock()
+			if name == "lost" {
+				return "", errors.New("event 1 may have been sent")
+			}
+			return "first", nil
 		},
 	}
 	c.url = page.URL(listener)
@@ -197,25 +202,82 @@ func TestPageWorksInABrowser(t *testing.T) {
 	showNoStepInGreen(c)
 	searchManyHostsOnAPhone(c)
 	showHostileTexts(c)
-	if fired := c.fired.Load(); fired == nil || *fired != "event x y" {
-		t.Errorf("got the action %v, want the event x with the payload y", fired)
+	showFailedHostsOnTheMap(c)
+	fireEachEventOnce(t, c)
+}
+
+// reportStalledConnection lets a call hang with an open connection, after a view that is already 10 s old.
+func reportStalledConnection(c *console) {
+	view := rolloutView("stalled", 3, true)
+	view.Age = 10
+	c.load(view, 1280)
+	c.awaitText("h1", "All is well")
+	c.Evaluate(`(real => (window.setTimeout = (f, delay) => real(() => {
+		const wasStale = document.querySelector('.stale');
+		f();
+		if (!wasStale && document.querySelector('.stale')) window.waited = delay;
+	}, (window.hasTimer = true) && delay)))(setTimeout)`)
+	c.Await("window.hasTimer")
+	c.stall.Lock()
+	c.awaitText("main", "This is the last known state")
+	c.Await("!document.body.textContent.includes('All is well') && 10000 + waited < 15000")
+	c.stall.Unlock()
+	c.awaitText("h1", "All is well")
+}
+
+// fireEachEventOnce clicks again during the call, and after its error.
+func fireEachEventOnce(t *testing.T, c *console) {
+	view := rolloutView("form", 3, true)
+	view.CanFire = true
+	c.load(view, 1280)
+	fillForm := func(name, payload string) {
+		c.openTab("Changes")
+		c.Await("document.querySelector('form').textContent === 'NamePayloadFire on all hosts'")
+		c.activate("summary", "Fire an event")
+		c.TabTo("[name=name]", "")
+		c.Type(name)
+		c.TabTo("[name=payload]", "")
+		c.Paste(payload)
+	}
+	fillForm("lost", "x")
+	c.Click("form button", 1)
+	c.awaitText("output.bad", "may have been sent")
+	c.Click("form button", 2)
+	c.openTab("Hosts")
+
+	payload := " two\nlines " + strings.Repeat("ü", 20_000)
+	fillForm("deploy", payload)
+	c.stall.Lock()
+	c.Click("form button", 1)
+	c.Click("form button", 1)
+	c.Evaluate("window.form = document.querySelector('form')")
+	c.stall.Unlock()
+	c.Await("location.hash === '#/changes/first?name=deploy' && [...new FormData(form).values()].join() === ','")
+	c.awaitText("h1", "deploy")
+
+	var got []string
+	for len(c.fired) > 0 {
+		got = append(got, <-c.fired)
+	}
+	if expected := []string{"lost x", "deploy " + payload}; !slices.Equal(got, expected) {
+		t.Errorf("got the events %.40q, expected %.40q", got, expected)
 	}
 }
 
-// reportStalledConnection lets a call hang with an open connection. The timers of the page run 20 times faster, and
-// waited adds up their real delays since the last answer.
-func reportStalledConnection(c *console) {
-	c.load(rolloutView("stalled", 3, true), 1280)
-	c.awaitText("h1", "All is well")
-	c.Evaluate(`(real => (window.setTimeout = (f, delay) => real(() => {
-		window.waited = [delay, window.waited?.[0] ?? 0];
-		f();
-	}, delay / 20)))(setTimeout)`)
-	c.stall.Lock()
-	c.awaitText("main", "This is the last known state")
-	c.Await("!document.body.textContent.includes('All is well') && waited[0] + waited[1] <= 15000")
-	c.stall.Unlock()
-	c.awaitText("h1", "All is well")
+func showFailedHostsOnTheMap(c *console) {
+	view := rolloutView("map", 3, true)
+	view.Hosts[1].Status, view.Hosts[1].Detail = "failed", "failed"
+	c.load(view, 1280)
+	c.openTab("Hosts")
+	c.activate("th button", "Status")
+	c.awaitText("th[aria-sort]", "Status")
+	c.awaitText("tbody tr", "web-2failed")
+	c.openTab("Cluster")
+	c.awaitText(".map .unknown", "all live hosts are about equally near")
+	c.Type("/web-2")
+	c.Await("document.querySelector('.map .tags').textContent === 'web-2failed'")
+	c.followLink(".map a", "web-2")
+	c.awaitText(".runs", "web-2 is not answering")
 }
 
 // showRotationWithItsKey checks that the tables of the page Security follow the key, and survive a lost agent.
@@ -294,6 +356,8 @@ func searchManyHostsOnAPhone(c *console) {
 	c.load(rolloutView("fleet", 500, false), 390)
 	c.awaitText(".members .more", "492 left")
 	c.Await("document.querySelector('.key').getBoundingClientRect().bottom < innerHeight")
+	c.activate(".members .more", "")
+	c.Await("document.activeElement.textContent === 'web-9'")
 	c.visitAllViews("web-2", "deploy", "first", "document.documentElement.scrollWidth <= innerWidth")
 
 	c.openTab("Cluster")
@@ -301,8 +365,10 @@ func searchManyHostsOnAPhone(c *console) {
 	c.awaitCount(".dot", 500)
 	c.Type("/web-49")
 	c.awaitCount(".map button", 11)
-	c.activate(".map button", "web-498")
-	c.awaitText(".map", "from web-498:web-49 50.0 msweb-490web-491 50.0 ms")
+	c.TabTo(".map a", "web-498")
+	c.activate(".map button", "")
+	c.awaitText(".map", "from web-498.")
+	c.awaitText(".map", "web-4950.0 msweb-4900.0 msweb-49150.0 ms")
 	c.Await("document.querySelector('.dot.selected').getBoundingClientRect().right < innerWidth")
 
 	c.openTab("Hosts")
@@ -342,14 +408,4 @@ func showHostileTexts(c *console) {
 	c.visitAllViews(attack, attack, attack, fmt.Sprintf("document.querySelector('main').textContent.includes(%q) && "+
 		"!document.querySelector('main img, b') && !window.isCaught && "+
 		"document.documentElement.scrollWidth <= innerWidth", attack))
-
-	c.openTab("Changes")
-	c.awaitText("h1", "Changes")
-	c.activate("summary", "Fire an event")
-	c.TabTo("[name=name]", "")
-	c.Type("x")
-	c.TabTo("[name=payload]", "")
-	c.Type("y")
-	c.PressEnter()
-	c.awaitText("output", "sent")
 }

@@ -1,8 +1,8 @@
 // Package ui serves the web page of `secgossip ui` to a browser on this host.
 //
 // Listen opens a loopback listener. A Page serves the embedded static files, and calls its
-// functions for data and actions. The URL contains a random key, because every user of the host can connect
-// to the port. Anyone who has the URL can read the data and perform the actions.
+// functions for data and events. The URL contains a random key, because every user of the host can connect
+// to the port. Anyone who has the URL can read the data and fire events.
 package ui
 
 import (
@@ -28,7 +28,7 @@ import (
 //go:embed page
 var files embed.FS
 
-// Page is the web page, with the callbacks that supply its data and perform its actions.
+// Page is the web page, with the callbacks that supply its data and fire its events.
 type Page struct {
 	// View returns the current data of the page, which is sent as JSON.
 	View func() View
@@ -43,8 +43,8 @@ type Page struct {
 	Event func(ctx context.Context, id, name string) (Event, error)
 	// Security returns the tables of the page Security.
 	Security func(context.Context) ([]Table, error)
-	// Do performs an action that the user requested, and returns a message for the user.
-	Do func(ctx context.Context, action string, input map[string]string) (result string, err error)
+	// Fire fires an event for all hosts, and returns its ID.
+	Fire func(ctx context.Context, name, payload string) (id string, err error)
 
 	key string
 }
@@ -56,11 +56,11 @@ const (
 	// maxConnections limits concurrent connections. A browser opens up to six connections, so this allows
 	// several browsers.
 	maxConnections = 32
-	// maxInput limits the body of an action request in bytes. It is ample for an event that a user types.
-	maxInput = 16 << 10
-	// requestTime limits reading a request, and actionTime limits answering it.
+	// maxInput limits the body of a request in bytes. It fits the largest payload with the escapes of JSON.
+	maxInput = 8 << 20
+	// requestTime limits reading a request, and answerTime limits answering it.
 	requestTime = 5 * time.Second
-	actionTime  = 2 * time.Minute
+	answerTime  = 2 * time.Minute
 )
 
 // Listen listens on a loopback address. It returns ErrAddress for any other address.
@@ -88,7 +88,7 @@ func (p *Page) URL(listener net.Listener) string {
 func (p *Page) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler: p.handler(listener.Addr().String()), ReadTimeout: requestTime,
-		WriteTimeout: actionTime, IdleTimeout: time.Minute,
+		WriteTimeout: answerTime, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
@@ -120,7 +120,13 @@ func (p *Page) handler(host string) http.Handler {
 	mux.Handle("GET /security", serveData(p.key, func(r *http.Request) ([]Table, error) {
 		return p.Security(r.Context())
 	}))
-	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
+	mux.Handle("POST /fire", http.MaxBytesHandler(serveData(p.key, func(r *http.Request) (string, error) {
+		var event struct{ Name, Payload string }
+		if err := json.NewDecoder(r.Body).Decode(&event); err != nil {
+			return "", fmt.Errorf("cannot read the event: %w", err)
+		}
+		return p.Fire(r.Context(), event.Name, event.Payload)
+	}), maxInput))
 	return withBrowserChecks(host, mux)
 }
 
@@ -183,20 +189,4 @@ func writeJSON[T any](w http.ResponseWriter, data T) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = out.WriteTo(w) // an error means that the browser has disconnected
-}
-
-// serveAction performs an action, and responds with a JSON object that has "result" and, after a failure, "error".
-func (p *Page) serveAction(w http.ResponseWriter, r *http.Request) {
-	var input map[string]string
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInput)).Decode(&input); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	answer := make(map[string]string)
-	result, err := p.Do(r.Context(), r.PathValue("action"), input)
-	answer["result"] = result
-	if err != nil {
-		answer["error"] = err.Error()
-	}
-	writeJSON(w, answer)
 }

@@ -32,7 +32,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 	page := &Page{
 		View: func() View { return View{Cluster: "secret"} },
 		Runs: func(context.Context, string, string, string) ([]Run, error) { return []Run{{Title: "secret"}}, nil },
-		Do:   func(context.Context, string, map[string]string) (string, error) { done++; return "done", nil },
+		Fire: func(context.Context, string, string) (string, error) { done++; return "id", nil },
 		key:  key,
 	}
 	handler := page.handler(host)
@@ -48,7 +48,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 	if got := ask("GET", "/view", as); got.StatusCode != http.StatusOK {
 		t.Errorf("with the key: %s", got.Status)
 	}
-	if got := ask("POST", "/do/event", as); got.StatusCode != http.StatusOK || done != 1 {
+	if got := ask("POST", "/fire", as); got.StatusCode != http.StatusOK || done != 1 {
 		t.Errorf("with the key: %s, done %d times", got.Status, done)
 	}
 	// Browsers send cookies to all ports of a host, where other users may listen.
@@ -68,7 +68,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 		"a page on the web":      func(r *http.Request) { r.Method = "POST"; r.Header.Set("Sec-Fetch-Site", "cross-site") },
 		"an old browser there":   func(r *http.Request) { r.Method = "POST"; r.Header.Set("Origin", "http://example.com") },
 	} {
-		for path, method := range map[string]string{"/view": "GET", "/runs?host=a": "GET", "/past-runs?host=a": "GET", "/do/event": "POST"} {
+		for path, method := range map[string]string{"/view": "GET", "/runs?host=a": "GET", "/past-runs?host=a": "GET", "/fire": "POST"} {
 			got := ask(method, path, change)
 			body, err := io.ReadAll(got.Body)
 			if err != nil || got.StatusCode < 400 || strings.Contains(string(body), "secret") {

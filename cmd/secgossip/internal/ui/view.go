@@ -12,6 +12,7 @@ type View struct {
 	Cluster string    `json:"cluster"`
 	Node    string    `json:"node"`          // host of the agent that answers
 	SeenAt  time.Time `json:"seen,omitzero"` // time of the agent's last answer
+	Age     float64   `json:"age_s"`         // of that answer; the browser may have another clock
 	Failure string    `json:"failure"`       // why the agent does not answer; usually empty
 	CanFire bool      `json:"can_fire"`
 

@@ -15,7 +15,6 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -54,10 +53,10 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 					return console.ReadEvent(ctx, s, id, name)
 				},
 				Security: func(ctx context.Context) ([]ui.Table, error) {
-					return console.ReadSecurity(ctx, s, w.Snapshot().Health.Node, format)
+					return console.ReadSecurity(ctx, s, w.Snapshot(), format)
 				},
-				Do: func(ctx context.Context, action string, input map[string]string) (string, error) {
-					return performBrowserAction(ctx, s, action, input)
+				Fire: func(ctx context.Context, name, payload string) (string, error) {
+					return console.FireEvent(ctx, s, name, payload)
 				},
 			}
 			view := struct {
@@ -73,18 +72,4 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
 	return cmd
-}
-
-// performBrowserAction performs an action that the user requested in the browser.
-func performBrowserAction(
-	ctx context.Context, s *session.Session, action string, input map[string]string,
-) (string, error) {
-	if action != "event" || s.Operator == nil {
-		return "", fmt.Errorf("the action %q is not available in this console", action)
-	}
-	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
-	if err != nil {
-		return "", errors.New(rpc.ErrorText(session.ExplainUncertainDelivery(event, s.ExplainCallError(err))))
-	}
-	return fmt.Sprintf("Event %s was sent.", event.ID), nil
 }

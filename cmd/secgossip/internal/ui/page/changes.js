@@ -1,4 +1,4 @@
-// This module shows the facts that the agent has recorded: events, changes of hosts, and new gossip keys.
+// This module shows the facts that the agent has recorded: events, changes of hosts, evictions and new gossip keys.
 
 import {h} from './dom.js';
 import {titleOf} from './format.js';
@@ -30,31 +30,52 @@ export const changeList = changes => h('ol.changes', changes.map(changeRow));
 export const historyPanel = (view, changes, limit, emptyText = 'No changes recorded.') =>
   panel(changes, view.changes_note, emptyText, all => firstOf('changes', all, limit, changeList));
 
-let fireResult = {};
+let isFiring = false,
+  fireError = '';
 
+// An error stays until the user has left the form.
+addEventListener('hashchange', event => {
+  if (/#\/changes\/?(\?|$)/.test(event.oldURL)) fireError = '';
+});
+
+// fire sends the event of the form, and opens the view with its result.
 async function fire(event) {
   event.preventDefault();
-  if (fireResult.isPending) return;
-  const body = JSON.stringify(Object.fromEntries(new FormData(event.target)));
-  fireResult = {isPending: true, result: 'Sending …'};
+  if (isFiring) return;
+  const form = event.target,
+    name = form.elements.name.value;
+  isFiring = true;
+  fireError = '';
   redraw();
-  fireResult = await call('do/event', {method: 'POST', body}).catch(error => ({
-    error: error.message + (error.message === silence ? '. The event may have been sent.' : ''),
-  }));
+  try {
+    const id = await call('fire', {method: 'POST', body: JSON.stringify({name, payload: form.elements.payload.value})});
+    form.reset();
+    if (form.isConnected) location.hash = addressOf('changes', id) + '?' + new URLSearchParams({name});
+  } catch (error) {
+    fireError = error.message + (error.message === silence ? '. The event may have been sent.' : '');
+  }
+  isFiring = false;
   redraw();
 }
 
+// After an error, the form keeps its values, although the event may have been sent.
+function ignoreSecondClick(event) {
+  if (event.detail > 1) event.preventDefault();
+}
+
+// The payload has a textarea, because an input would remove the line breaks of a pasted text.
 const fireForm = () =>
   h(
     'details.card.fire',
+    {open: Boolean(fireError)},
     h('summary', 'Fire an event'),
     h(
       'form',
       {on: {submit: fire}},
-      h('label', 'Name', h('input', {name: 'name', required: true, maxlength: 64, autocomplete: 'off'})),
-      h('label', 'Payload', h('input', {name: 'payload', maxlength: 512, autocomplete: 'off'})),
-      h('button.button', 'Fire on all hosts'),
-      h('output', {class: fireResult.error ? 'bad' : 'good'}, fireResult.error ?? fireResult.result),
+      h('label', 'Name', h('input', {name: 'name', required: true, autocomplete: 'off'})),
+      h('label', 'Payload', h('textarea', {name: 'payload', rows: 1, spellcheck: 'false'})),
+      h('button.button', {on: {click: ignoreSecondClick}}, 'Fire on all hosts'),
+      h('output', {class: isFiring ? 'soft' : 'bad'}, isFiring ? 'Sending …' : fireError),
     ),
   );
 

@@ -20,15 +20,24 @@ import {
   table,
 } from './parts.js';
 import {runList} from './runs.js';
-import {doubtOf, getOption, read} from './state.js';
+import {activePause, doubtOf, getOption, read} from './state.js';
 
 const stepNote =
   'this event selects hosts by name. If it is a step of a rollout, other steps may have failed or not run';
 
-const hostTable = hosts =>
+// hostTable shows the verdicts. laterHosts holds the hosts that have joined after the event.
+const hostTable = (hosts, laterHosts) =>
   table(
     ['Host', 'Result'],
-    hosts.map(({node, state, detail}) => [node, hostLink(node), h('span.state', badge(state), h('span.soft', detail))]),
+    hosts.map(({node, state, detail}) => [
+      node,
+      hostLink(node),
+      h(
+        'span.state',
+        badge(state),
+        h('span.soft', state === 'unknown' && laterHosts.has(node) ? 'the host joined after this event' : detail),
+      ),
+    ]),
   );
 
 export function eventView(view, id) {
@@ -37,7 +46,8 @@ export function eventView(view, id) {
     view,
     'event',
     {id, name: change?.name ?? getOption('name')},
-    event => event.hosts?.some(host => isOpen(host.state)) || event.runs?.some(run => isOpen(run.result)),
+    event =>
+      (event.hosts?.some(host => isOpen(host.state)) || event.runs?.some(run => isOpen(run.result))) && activePause,
   );
   const event = answer.data ?? {},
     {hosts, runs} = event;
@@ -45,6 +55,7 @@ export function eventView(view, id) {
     text = change?.text ?? runs?.[0]?.argument;
   const mostUrgent = hosts?.find(host => runs?.some(run => run.node === host.node)) ?? runs?.[0];
   const node = getOption('output') || mostUrgent?.node;
+  const laterJoins = view.changes.slice(0, Math.max(0, view.changes.indexOf(change))).filter(c => c.first_join);
   const doubt = doubtOf(view, answer);
   return [
     heading(
@@ -60,7 +71,7 @@ export function eventView(view, id) {
         'hosts',
         'Hosts',
         h('span.soft', sentence(event.result)),
-        firstOf('hosts', hosts, 10, hostTable),
+        firstOf('hosts', hosts, 10, some => hostTable(some, new Set(laterJoins.map(c => c.name)))),
         event.may_be_step && note(stepNote),
       ),
     runs?.length > 0 && card('labeled job-runs', 'Runs', null, runTable(runs)),

@@ -33,6 +33,8 @@ export function formatAge(time) {
   return age < 10 * second ? 'just now' : formatSpan(age) + ' ago';
 }
 
-// listNames returns the first names, and the number of the others.
+// listNames returns the first names, and the number of the others. It does not replace a single name with a number.
 export const listNames = (names, limit = 3) =>
-  names.slice(0, limit).join(', ') + (names.length > limit ? ` and ${count(names.length - limit)} more` : '');
+  names.length > limit + 1
+    ? `${names.slice(0, limit).join(', ')} and ${count(names.length - limit)} more`
+    : names.join(', ');

@@ -9,6 +9,7 @@ import {
   age,
   badge,
   card,
+  describeAbsence,
   empty,
   facts,
   firstOf,
@@ -78,7 +79,7 @@ function listColumns(view, values) {
     [
       'Status',
       host => [hostStatus(host), !isLive(host) && host.since && h('span.since', age(host.since))],
-      host => host.status,
+      host => (!host.expected ? '3' : host.status === 'failed' ? '0' : isLive(host) ? '2' : '1') + host.status,
     ],
     ...values
       .slice(0, maxValueColumns)
@@ -160,7 +161,8 @@ export function hostView(view, name) {
   const history = card('history', 'History', null, historyPanel(view, changes, 10));
   if (view.hosts_note) return [heading(name), h('section.card', note(view.hosts_note)), history];
   if (!host) return changes.length ? [heading(name, badge('left', 'Not in the cluster')), history] : null;
-  const problems = listProblems(view, name);
+  const problems = listProblems(view, name),
+    absence = describeAbsence(view, name);
   const values = view.values.flatMap(value =>
     listFollowers(value)
       .filter(entry => entry.node === name)
@@ -183,7 +185,9 @@ export function hostView(view, name) {
       ]),
     ),
     values.length > 0 && card('values', 'Values', null, table(['Name', 'Runs', 'State'], values)),
-    runsCard(view, 'Runs', {host: name}),
+    absence
+      ? card('job-runs', 'Runs', null, note(`the runs are unavailable because ${absence}`))
+      : runsCard(view, 'Runs', {host: name}),
     h('div.columns', card('runs', 'Latest output', null, runList(view, name)), history),
   ];
 }

@@ -20,11 +20,11 @@ import {
   sentence,
   table,
 } from './parts.js';
-import {addressOf, addressOfRun, doubtOf, getOption, read} from './state.js';
+import {activePause, addressOf, addressOfRun, doubtOf, getOption, read} from './state.js';
 
 const maxNamedHosts = 12;
 
-const hasOpenRun = list => list.runs?.some(run => isOpen(run.result));
+const hasOpenRun = list => list.runs?.some(run => isOpen(run.result)) && activePause;
 
 const runChip = run =>
   h('a.host', {key: run.node, href: addressOfRun(run), title: run.text}, icon(run.result), run.node);
@@ -48,7 +48,7 @@ function jobRow(job) {
 }
 
 export function jobsView(view) {
-  const answer = read(view, 'jobs', {}, list => list.jobs?.some(hasOpenRun));
+  const answer = read(view, 'jobs', {}, list => list.jobs?.some(hasOpenRun) && activePause);
   const found = search(answer.data?.jobs ?? [], job => [job.name, job.result].join(' '));
   return [
     heading('Jobs', h('p.soft', 'The latest run on each host.'), searchBox('Search jobs', 'Name or result')),

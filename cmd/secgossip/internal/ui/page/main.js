@@ -11,7 +11,7 @@ import {jobView, jobsView} from './jobs.js';
 import {overview} from './overview.js';
 import {empty, heading, note, sentence} from './parts.js';
 import {securityView} from './security.js';
-import {addressOf, call, expireAnswers, readAddress, silence} from './state.js';
+import {addressOf, call, expireAnswers, readAddress} from './state.js';
 import {valueView, valuesView} from './values.js';
 
 // Each tab has a path, a title, a view, a view for one of its items, and the note that explains why an item may be
@@ -27,10 +27,14 @@ const tabs = [
   ['log', 'Log', logView],
 ];
 
-const maxPause = 5 * second;
+// A stalled connection, as through `ssh -L`, causes no error. So the page turns gray if the agent's last answer is
+// older than maxAge. maxPause leaves time for the console's own pause, and for a slow link.
+const maxAge = 14 * second,
+  maxPause = 3 * second;
 
 const [header, alert, main] = ['header', 'alert', 'main'].map(id => document.getElementById(id));
 let view,
+  expiry,
   failure = '';
 
 function show() {
@@ -82,12 +86,20 @@ function fail(reason) {
   show();
 }
 
+function expireAfter(delay) {
+  clearTimeout(expiry);
+  expiry = setTimeout(() => failure || view?.failure || fail('the agent or the console is not answering'), delay);
+}
+
 async function poll() {
   const begin = performance.now();
   try {
-    const fresh = await call('view', {onStall: () => fail(silence)});
+    const fresh = await call('view');
     for (const list of ['problems', 'hosts', 'values', 'changes', 'authorities', 'log']) fresh[list] ??= [];
-    if (fresh.seen) view = fresh; // the agent has answered at least once
+    if (fresh.seen) {
+      view = fresh; // the agent has answered at least once
+      expireAfter(maxAge - fresh.age_s * second - (performance.now() - begin));
+    }
     failure = fresh.seen ? '' : fresh.failure;
     show();
   } catch (error) {
@@ -118,4 +130,5 @@ addEventListener('keydown', event => {
 });
 document.getElementById('skip').onclick = () => main.focus();
 show();
+expireAfter(maxAge);
 poll();

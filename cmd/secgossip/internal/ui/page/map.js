@@ -1,11 +1,11 @@
-// This module shows the map of round trips. Dots may cover each other, so each host also has a button below the map.
+// This module shows the map of round trips. Dots may cover each other, so each host is also listed below the map.
 
 import {h} from './dom.js';
 import {compareText, formatRoundTrip} from './format.js';
-import {card, firstOf, isLive, search, searchBox} from './parts.js';
+import {card, firstOf, hostLink, hostStatus, isLive, note, panel, search, searchBox} from './parts.js';
 import {getOption, setOption} from './state.js';
 
-// The map appears only if hosts are further apart than this, in seconds. Within one region, it is useless.
+// The dots appear only if hosts are further apart than this, in seconds. Within one region, they are useless.
 const farApart = 0.02;
 const aspect = 3; // of the map, as in its style
 
@@ -19,12 +19,20 @@ function spanOf(hosts, axis) {
 }
 
 export function mapCard(view) {
-  const hosts = view.hosts.filter(host => isLive(host) && host.place).sort((a, b) => compareText(a.name, b.name));
+  if (view.hosts_note) return card('map', 'Round trips', null, note(view.hosts_note));
+  const listed = view.hosts
+    .filter(host => host.expected)
+    .sort((a, b) => isLive(a) - isLive(b) || compareText(a.name, b.name));
+  const isPlaced = host => isLive(host) && host.place;
+  const hosts = listed.filter(isPlaced);
   const [x, y] = [spanOf(hosts, 'x'), spanOf(hosts, 'y')];
-  if (!(x.width > farApart)) return null;
+  const whyEmpty =
+    hosts.length < 2
+      ? 'there is no map, because the agent has measured no round trip to a live host'
+      : !(x.width > farApart) && 'there is no map, because all live hosts are about equally near to each other';
   const scale = 80 / Math.max(x.width, y.width * aspect); // one scale for both axes preserves distances
   const from = hosts.find(host => host.name === getOption('from')) ?? hosts.find(host => host.name === view.node);
-  const timeOf = host => (from && host !== from ? estimateRoundTrip(from.place, host.place) : 0);
+  const timeOf = host => (from ? formatRoundTrip(estimateRoundTrip(from.place, host.place)) : 'select');
   const select = host => ({click: () => setOption('from', host.name)});
   const drawDot = host =>
     h(
@@ -43,18 +51,27 @@ export function mapCard(view) {
     );
   const drawButton = host =>
     h(
-      'button.tag',
-      {key: host.name, 'aria-pressed': String(host === from), on: select(host)},
-      host.name,
-      timeOf(host) > 0 && h('span.soft', ' ', formatRoundTrip(timeOf(host))),
+      'button',
+      {'aria-pressed': String(host === from), title: `Estimate from ${host.name}`, on: select(host)},
+      host === from ? 'start' : timeOf(host),
     );
-  const found = search(hosts, host => host.name);
+  const drawTag = host =>
+    h(
+      'span.tag',
+      {key: host.name},
+      hostLink(host.name),
+      isPlaced(host) ? drawButton(host) : isLive(host) ? h('span.soft', 'not measured') : hostStatus(host),
+    );
+  const found = search(listed, host => host.name);
+  const legend = from ? `Estimated round trips from ${from.name}. Select a time to start from that host:` : 'Hosts:';
   return card(
     'map',
     'Round trips',
     searchBox('Search the map', 'Name of a host'),
-    h('div.field', {'aria-hidden': 'true'}, found.map(drawDot)),
-    h('p.note', {role: 'status'}, from ? `Estimated round trips from ${from.name}:` : 'Select a host:'),
-    firstOf('map', found, 60, some => h('p.tags', some.map(drawButton))),
+    note(whyEmpty) || h('div.field', {'aria-hidden': 'true'}, found.filter(isPlaced).map(drawDot)),
+    panel(found, '', 'No host matches.', all => [
+      h('p.note', {role: 'status'}, legend),
+      firstOf('map', all, 60, some => h('p.tags', some.map(drawTag))),
+    ]),
   );
 }

@@ -1,4 +1,4 @@
-// This module shows the first screen: the health, the hosts, the gossip key, the latest events and any values.
+// This module shows the first screen: the health, evictions, hosts, the gossip key, the latest events and values.
 
 import {changeList} from './changes.js';
 import {h} from './dom.js';
@@ -12,6 +12,7 @@ import {valueSummary} from './values.js';
 
 const maxHosts = 8,
   maxEvents = 6,
+  maxEvictions = 3,
   maxValues = 4;
 
 const seeAll = (tab, text) => h('a', {href: addressOf(tab)}, text);
@@ -39,6 +40,14 @@ function eventsCard(view) {
   );
 }
 
+function evictionsCard(view) {
+  const evictions = view.changes.filter(c => c.state === 'evicted');
+  return (
+    evictions.length > 0 &&
+    card('evictions', 'Evictions in the last 24 hours', null, firstOf('evictions', evictions, maxEvictions, changeList))
+  );
+}
+
 const valuesCard = ({values, values_note: doubt}) =>
   Boolean(values.length || doubt) &&
   card(
@@ -51,6 +60,7 @@ const valuesCard = ({values, values_note: doubt}) =>
 
 export const overview = view => [
   healthCard(view),
+  evictionsCard(view),
   h('div.columns.even', h('div.stack', hostsCard(view), keyCard(view)), eventsCard(view)),
   valuesCard(view),
   adviceCard(view),

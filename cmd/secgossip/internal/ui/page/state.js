@@ -9,27 +9,21 @@ if (givenKey) {
   history.replaceState(null, '', '/' + location.hash);
 }
 
-// A stalled connection, as through `ssh -L`, causes no error. After stallTime, the page reports the silence. The call
-// continues until callTime, so that a slow answer still arrives.
-const stallTime = 8 * second,
-  callTime = 60 * second,
+const callTime = 60 * second,
   maxAnswers = 32;
 
 export const silence =
   'the console is not answering. If secgossip ui has exited, start it again and open the URL that it prints';
 
-// call returns the JSON answer for a path. It throws an error with the reason, and calls onStall if the answer is late.
-export async function call(path, {onStall, ...options} = {}) {
+// call returns the JSON answer for a path. It throws an error with the reason.
+export async function call(path, options) {
   const headers = {'Secgossip-Key': sessionStorage.getItem('key') ?? ''};
-  const stall = onStall && setTimeout(onStall, stallTime);
   let answer, text;
   try {
     answer = await fetch(path, {...options, headers, signal: AbortSignal.timeout(callTime)});
     text = await answer.text();
   } catch {
     throw new Error(silence);
-  } finally {
-    clearTimeout(stall);
   }
   if (!answer.ok) throw new Error(text.trim());
   return JSON.parse(text);
@@ -37,29 +31,33 @@ export async function call(path, {onStall, ...options} = {}) {
 
 const answers = new Map(); // by path
 
-const activePause = 2 * second,
-  idlePause = 60 * second;
+// activePause is the pause for data with an unfinished run.
+export const activePause = 2 * second;
+const idlePause = 60 * second;
 
 // triggerOf returns a text that changes if the hosts may have new records.
 const triggerOf = view =>
   JSON.stringify([
     view.changes.slice(0, 20).map(change => change.id + change.result),
+    view.hosts.map(host => host.status),
     view.problems.map(problem => problem.what),
     view.values.map(value => value.set_at + value.result),
     view.key.epoch,
   ]);
 
 // read returns the latest answer for a path. It has data, an error, or neither before the first answer. After an error,
-// it keeps its previous data. read asks again soon if the view has changed, or if isActive is true for the data.
-export function read(view, path, parameters = {}, isActive = () => false) {
+// it keeps its previous data. read asks again soon if the view has changed, and then less and less often. findPause may
+// return a shorter pause for the data.
+export function read(view, path, parameters, findPause) {
   path += '?' + new URLSearchParams(parameters);
   const answer = answers.get(path) ?? {askedAt: -Infinity};
   answers.delete(path); // the oldest entry is then the entry that was not shown for the longest time
   answers.set(path, answer);
   if (answers.size > maxAnswers) answers.delete(answers.keys().next().value);
   const trigger = triggerOf(view);
-  const isBusy = trigger !== answer.trigger || answer.error || (answer.data && isActive(answer.data));
-  const pause = isBusy ? activePause : idlePause;
+  if (trigger !== answer.trigger || answer.error) Object.assign(answer, {trigger, changedAt: performance.now()});
+  const longest = (answer.data && findPause(answer.data)) || idlePause;
+  const pause = Math.max(activePause, Math.min(longest, answer.askedAt - answer.changedAt));
   if (!answer.isPending && !document.hidden && !view.failure && performance.now() - answer.askedAt >= pause) {
     answer.isPending = true;
     call(path)
@@ -68,7 +66,7 @@ export function read(view, path, parameters = {}, isActive = () => false) {
         error => ({error: error.message}),
       )
       .then(result => {
-        Object.assign(answer, result, {isPending: false, askedAt: performance.now(), trigger});
+        Object.assign(answer, result, {isPending: false, askedAt: performance.now()});
         redraw();
       });
   }
