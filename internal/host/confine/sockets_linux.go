@@ -43,6 +43,8 @@ func (p Policy) filterSockets(f *filter, hasListener bool) {
 	}
 	// A signal can interrupt the wait for the listener, so allowed calls should avoid it. The filter cannot read an
 	// address, but the size suggests the family. A wrong guess grants no access.
+	// A Unix path of 13, 14, 25 or 26 bytes can have the size of an internet address. If the network is allowed, the
+	// listener sees no sendmsg, so it cannot report a refused datagram to a Unix socket.
 	filterBySize := func(index uint32) func() {
 		return func() {
 			f.whenArgument(index, 0, f.allowCall)
