@@ -1,7 +1,6 @@
 package action
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 // process describes a process that has not exited.
@@ -19,18 +20,17 @@ type process struct {
 
 // readProcess returns false if the process has exited, even if its parent has not collected it.
 func readProcess(pid int) (p process, isRunning bool) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
+	stat, exists := procfs.ReadProcess(pid)
+	if !exists {
 		return p, false
 	}
-	// The fields follow the name, which may contain any character. See proc_pid_stat(5).
-	_, fields, _ := bytes.CutLast(stat, []byte(") "))
-	var state rune
-	var group int
-	p.pid = pid
-	_, err = fmt.Sscanf(string(fields), "%c %d %d %d", &state, &p.parent, &group, &p.session)
-	p.isStopped = state == 'T' || state == 't'
-	return p, err == nil && state != 'Z' && state != 'X'
+	return newProcess(stat)
+}
+
+func newProcess(stat procfs.Process) (p process, isRunning bool) {
+	p = process{pid: stat.PID, parent: stat.Parent, session: stat.Session}
+	p.isStopped = stat.State == 'T' || stat.State == 't'
+	return p, stat.State != 'Z' && stat.State != 'X'
 }
 
 // isRunning reports whether p still exists. The session prevents a confusion with a later process of that number.
@@ -76,13 +76,8 @@ func newJob(leader int) *job { return &job{sessions: []int{leader}} }
 // listProcesses returns the processes of the job. It remembers their sessions, because a signal may end their parents.
 func (j *job) listProcesses() (members []process) {
 	children := make(map[int][]process)
-	entries, _ := os.ReadDir("/proc") // the caller has read /proc/self
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		switch p, isRunning := readProcess(pid); {
+	for _, stat := range procfs.ListProcesses() {
+		switch p, isRunning := newProcess(stat); {
 		case !isRunning:
 		case slices.Contains(j.sessions, p.session):
 			members = append(members, p)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/host/procfs"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
 
@@ -28,7 +29,7 @@ func TestOwnCgroupIsFoundUnderAnyMount(t *testing.T) {
 		{"0::/x\n", "31 24 0:27 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n", ""},
 		{"0::/x\n", "30 24 0:26 /part /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n", ""},
 	} {
-		if got, err := ownCgroup(row.own, row.mounts); got != row.want || (err == nil) != (row.want != "") {
+		if got, err := ownCgroup(row.own, procfs.ParseMounts(row.mounts)); got != row.want || (err == nil) != (row.want != "") {
 			t.Errorf("%q in %q: got %q, %v, want %q", row.own, row.mounts, got, err, row.want)
 		}
 	}
@@ -76,11 +77,11 @@ func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 // Threat L08: the cgroup alone ends a run that has killed its shim. The test uses a real cgroup without controllers.
 func TestCgroupAloneEndsEverything(t *testing.T) {
 	needRoot(t)
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := procfs.ReadMounts("/proc/self")
 	if err != nil {
 		t.Fatal(err)
 	}
-	root, err := ownCgroup("0::/", string(mounts))
+	root, err := ownCgroup("0::/", mounts)
 	if err != nil {
 		missing.SkipPrivilegedf(t, "%v", err)
 	}

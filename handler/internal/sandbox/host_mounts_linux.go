@@ -1,10 +1,10 @@
 package sandbox
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 // ListWritableMounts returns the mounts of the host that decide where a write to the writable paths goes. A run misses
@@ -14,25 +14,19 @@ func (c *Confinement) ListWritableMounts() []Mount {
 	if err != nil || len(writable) == 0 { // no run starts after that error
 		return nil
 	}
-	text, _ := os.ReadFile(filepath.Join(filepath.Dir(findHostMounts()), "mountinfo")) // no run starts without /proc
-	return selectMounts(string(text), writable, c.isolation != noIsolation)
+	mounts, _ := procfs.ReadMounts(filepath.Dir(findHostMounts())) // no run starts without /proc
+	return selectMounts(mounts, writable, c.isolation != noIsolation)
 }
 
-// selectMounts returns the mounts in a mountinfo file that are on or above a path. With private mounts, those within a
-// path count too. Without private mounts, a run can use these mounts.
-func selectMounts(mountinfo string, paths []string, hasPrivateMounts bool) (mounts []Mount) {
-	unescaper := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(mountinfo) {
-		fields := strings.Split(line, " ") // see proc_pid_mountinfo(5)
-		if len(fields) < 5 {
-			continue
-		}
-		mount := Mount{Path: unescaper.Replace(fields[4]), device: fields[2], root: fields[3]}
+// selectMounts returns the mounts that are on or above a path. With private mounts, those within a path count too.
+// Without private mounts, a run can use these mounts.
+func selectMounts(all []procfs.Mount, paths []string, hasPrivateMounts bool) (mounts []Mount) {
+	for _, mount := range all {
 		isAffected := func(path string) bool {
 			return IsPathWithin(path, mount.Path) || (hasPrivateMounts && IsPathWithin(mount.Path, path))
 		}
 		if slices.ContainsFunc(paths, isAffected) {
-			mounts = append(mounts, mount)
+			mounts = append(mounts, Mount{Path: mount.Path, device: mount.Device, root: mount.Root})
 		}
 	}
 	return mounts

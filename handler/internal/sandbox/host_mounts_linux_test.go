@@ -3,6 +3,8 @@ package sandbox
 import (
 	"slices"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 func TestMountWithinAWritablePathCountsOnlyWithPrivateMounts(t *testing.T) {
@@ -12,7 +14,7 @@ func TestMountWithinAWritablePathCountsOnlyWithPrivateMounts(t *testing.T) {
 		"23 20 0:9 / /srv/my rw - tmpfs tmpfs rw\n"
 	all := []Mount{{"/", "8:1", "/"}, {"/srv/my app", "8:2", "/"}, {"/srv/my app/data", "8:3", "/sub"}}
 	for isPrivate, expected := range map[bool][]Mount{true: all, false: all[:2]} {
-		if got := selectMounts(mountinfo, []string{"/srv/my app"}, isPrivate); !slices.Equal(got, expected) {
+		if got := selectMounts(procfs.ParseMounts(mountinfo), []string{"/srv/my app"}, isPrivate); !slices.Equal(got, expected) {
 			t.Errorf("private %t: got %v, expected %v", isPrivate, got, expected)
 		}
 	}

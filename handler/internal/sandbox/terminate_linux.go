@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 // terminate sends SIGTERM to the processes of a run, so that they can remove their locks and temporary files. It
@@ -13,7 +15,7 @@ import (
 func (s *shim) terminate(exited <-chan struct{}) {
 	_, _ = s.pipes.control.agentEnd.Write([]byte{0}) // for isTerminating
 	for _, p := range processesOfRun(s.pid) {
-		p.signal(syscall.SIGTERM)
+		signalProcess(p, syscall.SIGTERM)
 	}
 	awaitExit(exited, GraceTime)
 }
@@ -38,14 +40,14 @@ func isTerminating() bool {
 	return err == nil && n == 1
 }
 
-// signal sends a signal to p, unless another process has reused its pid.
-func (p process) signal(signal syscall.Signal) {
-	handle, err := os.FindProcess(p.pid) // opens a pidfd, which is safe against pid reuse
+// signalProcess sends a signal to p, unless another process has reused its pid.
+func signalProcess(p procfs.Process, signal syscall.Signal) {
+	handle, err := os.FindProcess(p.PID) // opens a pidfd, which is safe against pid reuse
 	if err != nil {
 		return
 	}
 	defer handle.Release()
-	if current, ok := readProcess(p.pid); ok && current.startTime == p.startTime {
+	if current, ok := procfs.ReadProcess(p.PID); ok && current.StartTime == p.StartTime {
 		_ = handle.Signal(signal) // the process may have exited
 	}
 }

@@ -1,14 +1,12 @@
 package runner
 
 import (
-	"bytes"
 	"context"
 	"os"
-	"path/filepath"
-	"strconv"
 	"syscall"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/host/procfs"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
@@ -45,25 +43,9 @@ type endedChild struct {
 // endedChildren returns the zombie children of this process.
 func endedChildren() map[endedChild]bool {
 	children := make(map[endedChild]bool)
-	processes, err := filepath.Glob("/proc/[0-9]*/stat")
-	if err != nil {
-		return nil
-	}
-	self := strconv.Itoa(os.Getpid())
-	for _, path := range processes {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue // the process is gone
-		}
-		// The command name in parentheses may contain any character, see proc(5). The fields after it are the
-		// state, the parent pid and, in 20th place, the start time.
-		_, rest, _ := bytes.CutLast(text, []byte(")"))
-		fields := bytes.Fields(rest)
-		if len(fields) < 20 || string(fields[0]) != "Z" || string(fields[1]) != self {
-			continue
-		}
-		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path))); err == nil {
-			children[endedChild{pid, string(fields[19])}] = true
+	for _, p := range procfs.ListProcesses() {
+		if p.State == 'Z' && p.Parent == os.Getpid() {
+			children[endedChild{p.PID, p.StartTime}] = true
 		}
 	}
 	return children

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 // Tree is a folder in which a process builds its new root file system, on a kernel without Landlock. The process needs
@@ -68,23 +70,20 @@ func (t Tree) remountEach(flags uintptr) error {
 	if err != nil {
 		return err
 	}
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := procfs.ReadMounts("/proc/self")
 	if err != nil {
 		return err
 	}
-	unescaper := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	optionsByPath := make(map[string]string) // if mounts are stacked, the last line describes the visible mount
-	for line := range strings.Lines(string(mounts)) {
-		if fields := strings.Fields(line); len(fields) >= 6 {
-			optionsByPath[unescaper.Replace(fields[4])] = fields[5]
-		}
+	optionsByPath := make(map[string][]string) // if mounts are stacked, the last mount is visible
+	for _, mount := range mounts {
+		optionsByPath[mount.Path] = mount.Options
 	}
 	for path, options := range optionsByPath {
 		if !strings.HasPrefix(path+"/", root+"/") {
 			continue
 		}
 		flags := flags | unix.MS_REMOUNT | unix.MS_BIND
-		if slices.Contains(strings.Split(options, ","), "noexec") {
+		if slices.Contains(options, "noexec") {
 			flags |= unix.MS_NOEXEC // a user namespace cannot clear this flag
 		}
 		switch err := unix.Mount("", path, "", flags, ""); err {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/secgossip/secgossip/internal/host/procfs"
 )
 
 // LockedBy returns the ID of the process that holds the lock of this home, according to /proc/locks. It
@@ -42,17 +44,13 @@ func (h Home) LockedBy() string {
 // stat(2), which reports a different device for Btrfs subvolumes.
 func deviceOf(file *os.File) string {
 	fdinfo, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", file.Fd()))
-	_, mount, _ := strings.Cut(string(fdinfo), "mnt_id:")
-	mount, _, _ = strings.Cut(strings.TrimSpace(mount), "\n")
-	mounts, _ := os.ReadFile("/proc/self/mountinfo")
-	for line := range strings.Lines(string(mounts)) {
-		// Line format: "id parent major:minor ..."
-		fields := strings.Fields(line)
+	_, id, _ := strings.Cut(string(fdinfo), "mnt_id:")
+	id, _, _ = strings.Cut(strings.TrimSpace(id), "\n")
+	mounts, _ := procfs.ReadMounts("/proc/self")
+	for _, mount := range mounts {
 		var major, minor uint32
-		if len(fields) > 2 && fields[0] == mount {
-			if _, err := fmt.Sscanf(fields[2], "%d:%d", &major, &minor); err == nil {
-				return fmt.Sprintf("%02x:%02x", major, minor)
-			}
+		if _, err := fmt.Sscanf(mount.Device, "%d:%d", &major, &minor); err == nil && mount.ID == id {
+			return fmt.Sprintf("%02x:%02x", major, minor)
 		}
 	}
 	return ""
