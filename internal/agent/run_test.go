@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
@@ -56,7 +57,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 				}
 			}
 		}()
-		if err := Run("", test.at, test.settings, Source{}, log, signals); err != nil {
+		if err := Run("", test.at, test.settings, Source{}, logs.Log{Output: log}, signals); err != nil {
 			t.Errorf("%s: %v", want, err)
 		}
 		log.Close()
@@ -71,7 +72,7 @@ func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 		for i := range byte(9) { // more addresses than a node may advertise
 			settings.Advertise = append(settings.Advertise, netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, i + 1}), 7946))
 		}
-		if err := Run("", at, settings, Source{}, os.Stderr, nil); !errors.Is(err, link.ErrSetup) {
+		if err := Run("", at, settings, Source{}, logs.Log{Output: os.Stderr}, nil); !errors.Is(err, link.ErrSetup) {
 			t.Errorf("got %v, want %v", err, link.ErrSetup)
 		}
 	}

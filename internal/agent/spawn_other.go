@@ -3,11 +3,11 @@
 package agent
 
 import (
-	"io"
 	"net"
 	"os"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/netprocess"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 )
@@ -16,7 +16,7 @@ import (
 func networkMain() {}
 
 // spawn runs the code of the network process in a goroutine of this process.
-func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
+func spawn(_, _ *os.File, log logs.Log) (*runner.Network, error) {
 	parentEnd, childEnd := net.Pipe()
 	exited := make(chan struct{})
 	go func() {

@@ -1,7 +1,7 @@
 // Package serf implements the operations of Serf's RPC protocol on top of a secgossip agent.
 //
 // Agent wraps a client.Client, and converts requests and results to Serf's types. The fields of these types
-// have Serf's names, because they are encoded on the wire. ConvertLogLine converts log lines to Serf's format.
+// have Serf's names, because they are encoded on the wire.
 //
 // The subpackages build on this package: command is Serf's command line, and proxy is Serf's RPC server.
 // Package config translates Serf's settings.

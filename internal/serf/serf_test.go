@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
@@ -72,38 +71,4 @@ func TestEventsUnknownToSerfAreOmitted(t *testing.T) {
 	if got := toSerfRecord(&secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Epoch{Epoch: new(secgossipv1.EpochEvent)}}, nil); got != nil {
 		t.Errorf("an epoch: got %v", got)
 	}
-}
-
-// Scripts for Serf wait for these exact lines.
-func TestLogLinesHaveSerfsFormat(t *testing.T) {
-	local := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).Local().Format("2006/01/02 15:04:05")
-	for line, want := range map[string]string{
-		`level=INFO msg="member event" event=member-join node=web-1 address=192.0.2.1:7946`:    "[INFO] serf: EventMemberJoin: web-1 192.0.2.1",
-		`level=INFO msg="member event" event=member-failed node=web-1 address=[2001:db8::1]:7`: "[INFO] serf: EventMemberFailed: web-1 2001:db8::1",
-		`level=INFO msg="member event" event=member-update node=web-1 address=192.0.2.1:7946`:  "[INFO] serf: EventMemberUpdate: web-1",
-		`level=INFO msg="user event" event=deploy event_id=00 principal=alice`:                 "[INFO] agent: Received event: user-event: deploy",
-		`level=INFO msg=query query=load event_id=00`:                                          "[INFO] agent: Received event: query: load",
-		`level=ERROR msg="rpc failed" error="two \"words\"" n=1`:                               `[ERR] agent: rpc failed error="two \"words\"" n=1`,
-		`level=WARN msg=x`: "[WARN] agent: x",
-	} {
-		if got := ConvertLogLine("time=2026-01-02T03:04:05Z " + line); got != local+" "+want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-	for _, line := range []string{"", "==> running", "   Node name: 'x'", `time=x msg="open`, "a=b", "time=2026-01-02T03:04:05Z msg=x"} {
-		if got := ConvertLogLine(line); got != line {
-			t.Errorf("%q became %q", line, got)
-		}
-	}
-	var out strings.Builder
-	CopyLog(&out, strings.NewReader("==> secgossip agent running!\n    Profile: lan\ntime=2026-01-02T03:04:05Z level=INFO msg=x\nno end"))
-	if want := "==> Serf agent running!\n    Profile: lan\n    " + local + " [INFO] agent: x\nno end"; out.String() != want {
-		t.Errorf("got %q, want %q", out.String(), want)
-	}
-}
-
-func FuzzLogLineNeverFails(f *testing.F) {
-	f.Add(`time=2026-01-02T03:04:05Z level=INFO msg="member event" event=member- node=`)
-	f.Add(`a="\x`)
-	f.Fuzz(func(t *testing.T, line string) { ConvertLogLine(line) })
 }

@@ -131,13 +131,13 @@ func (a Agent) Monitor(ctx context.Context, level string, began func(), line fun
 	if ours == "" {
 		return fmt.Errorf("%w: %s", ErrLevel, strings.ToUpper(level))
 	}
-	stream, err := a.client.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: ours})
+	stream, err := a.client.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: ours, SerfFormat: true})
 	if err != nil {
 		return err
 	}
 	return receiveBatches(stream.Receive, began, func(batch *secgossipv1.StreamLogsResponse) {
 		for _, text := range batch.GetLines() {
-			line(ConvertLogLine(text))
+			line(text)
 		}
 	})
 }

@@ -1,13 +1,10 @@
 package logs
 
-import (
-	"io"
-	"sync"
-)
+import "sync"
 
 // Gate is an io.Writer that buffers the startup log until Release, so that the banner comes first, as in Serf.
 type Gate struct {
-	Output io.Writer
+	destination Log
 
 	mu     sync.Mutex
 	buffer []byte
@@ -17,23 +14,29 @@ type Gate struct {
 // maxGateBuffer limits the buffer of a Gate in bytes. Lines that do not fit are written immediately.
 const maxGateBuffer = 64 << 10
 
+// NewGate returns a closed gate before a log.
+func NewGate(destination Log) *Gate { return &Gate{destination: destination} }
+
+// Log returns the log that writes through the gate.
+func (g *Gate) Log() Log { return g.destination.withOutput(g) }
+
 func (g *Gate) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.isOpen || len(g.buffer)+len(b) > maxGateBuffer {
-		return g.Output.Write(b)
+		return g.destination.Output.Write(b)
 	}
 	g.buffer = append(g.buffer, b...)
 	return len(b), nil
 }
 
-// Release writes banner, followed by the buffered lines. Later lines are written immediately.
-func (g *Gate) Release(banner string) {
+// Release writes the buffered lines. Later lines are written immediately.
+func (g *Gate) Release() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isOpen = true
-	if text := append([]byte(banner), g.buffer...); len(text) > 0 {
-		_, _ = g.Output.Write(text) // there is no other place to report the error
+	if len(g.buffer) > 0 {
+		g.destination.write(g.buffer)
 	}
 	g.buffer = nil
 }

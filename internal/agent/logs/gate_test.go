@@ -8,14 +8,15 @@ import (
 
 func TestLogOfTheStartComesAfterTheBanner(t *testing.T) {
 	var out bytes.Buffer
-	g := &Gate{Output: &out}
+	g := NewGate(Log{Output: &out})
 	g.Write([]byte("one\n"))
 	g.Write([]byte("two\n"))
 	if out.Len() > 0 {
 		t.Errorf("%q was written before the banner", out.String())
 	}
-	g.Release("banner\n")
-	g.Release("") // a second Release is harmless
+	out.WriteString("banner\n")
+	g.Release()
+	g.Release() // a second Release is harmless
 	g.Write([]byte("three\n"))
 	if got, want := out.String(), "banner\none\ntwo\nthree\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -24,7 +25,7 @@ func TestLogOfTheStartComesAfterTheBanner(t *testing.T) {
 
 func TestGateHoldsNoMoreThanItsBound(t *testing.T) {
 	var out bytes.Buffer
-	g := &Gate{Output: &out}
+	g := NewGate(Log{Output: &out})
 	line := strings.Repeat("x", 1000) + "\n"
 	for range 2 * maxGateBuffer / len(line) {
 		g.Write([]byte(line))

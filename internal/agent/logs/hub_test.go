@@ -11,9 +11,9 @@ import (
 func TestReaderGetsSameLinesAsLog(t *testing.T) {
 	var log bytes.Buffer
 	hub := NewHub()
-	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, nil), hub.Handler())).With("at", "web-1")
+	logger := slog.New(slog.NewMultiHandler(Log{Output: &log}.Handler(slog.LevelInfo), hub.Handler())).With("at", "web-1")
 	logger.Info("one", "text", "two\nlines")
-	r, ok := hub.OpenReader(slog.LevelInfo)
+	r, ok := hub.OpenReader(slog.LevelInfo, false)
 	if !ok {
 		t.Fatal("not opened")
 	}
@@ -30,8 +30,8 @@ func TestReaderLevelIsIndependentOfLogLevel(t *testing.T) {
 	var log bytes.Buffer
 	hub := NewHub()
 	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}), hub.Handler()))
-	all, _ := hub.OpenReader(slog.LevelDebug)
-	warnings, _ := hub.OpenReader(slog.LevelWarn)
+	all, _ := hub.OpenReader(slog.LevelDebug, false)
+	warnings, _ := hub.OpenReader(slog.LevelWarn, false)
 	logger.Debug("small")
 	logger.Warn("large")
 	if lines, _ := all.Take(); len(lines) != 2 {
@@ -52,7 +52,7 @@ func TestReaderLevelIsIndependentOfLogLevel(t *testing.T) {
 func TestMonitorIsBounded(t *testing.T) {
 	hub := NewHub()
 	logger := slog.New(hub.Handler())
-	slow, _ := hub.OpenReader(slog.LevelInfo)
+	slow, _ := hub.OpenReader(slog.LevelInfo, false)
 	const count = 5000
 	for i := range count {
 		logger.Info(fmt.Sprintf("line-%d", i))
@@ -61,14 +61,14 @@ func TestMonitorIsBounded(t *testing.T) {
 	if len(lines) != maxPendingLines || dropped != count-maxPendingLines || !strings.HasSuffix(lines[len(lines)-1], "line-4999") {
 		t.Errorf("%d lines, %d lost, the last %q", len(lines), dropped, lines[len(lines)-1])
 	}
-	late, _ := hub.OpenReader(slog.LevelInfo)
+	late, _ := hub.OpenReader(slog.LevelInfo, false)
 	if lines, _ := late.Take(); len(lines) != maxHistoryLines || !strings.HasSuffix(lines[0], fmt.Sprintf("line-%d", count-maxHistoryLines)) {
 		t.Errorf("%d lines were kept, the first %q", len(lines), lines[0])
 	}
 	for len(hub.readers) < maxReaders {
-		hub.OpenReader(slog.LevelInfo)
+		hub.OpenReader(slog.LevelInfo, false)
 	}
-	if _, ok := hub.OpenReader(slog.LevelInfo); ok {
+	if _, ok := hub.OpenReader(slog.LevelInfo, false); ok {
 		t.Errorf("more than %d streams", maxReaders)
 	}
 }
@@ -80,7 +80,7 @@ func TestOtherLinesDisplaceNoWarning(t *testing.T) {
 	for range maxHistoryLines {
 		logger.Info("event")
 	}
-	r, _ := hub.OpenReader(slog.LevelWarn)
+	r, _ := hub.OpenReader(slog.LevelWarn, false)
 	if lines, _ := r.Take(); len(lines) != 1 || !strings.Contains(lines[0], "msg=early") {
 		t.Errorf("got %q, want the early warning", lines)
 	}

@@ -1,14 +1,8 @@
-// Package logs delivers an agent's log without ever blocking the agent.
-//
-// [Lines] writes the log to stderr through a bounded queue. [Gate] delays the first lines until the banner is
-// printed, and [NewFormatWriter] converts lines to JSON. [Hub] distributes the lines to RPC clients that
-// follow the log.
 package logs
 
 import (
 	"bytes"
 	"context"
-	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -22,7 +16,7 @@ import (
 // Lines is an io.Writer that writes log lines through a queue, so that a slow reader or a full disk never blocks the
 // agent. Lines that do not fit into the queue are dropped and counted. Call Close to flush the queue.
 type Lines struct {
-	output io.Writer
+	destination Log
 
 	mu           sync.Mutex
 	queue        [][]byte
@@ -44,11 +38,14 @@ const (
 )
 
 // NewLines returns a Lines and starts its writer goroutine. The caller must call Close.
-func NewLines(to io.Writer) *Lines {
-	l := &Lines{output: to, wake: make(chan struct{}, 1), doneCh: make(chan struct{})}
+func NewLines(destination Log) *Lines {
+	l := &Lines{destination: destination, wake: make(chan struct{}, 1), doneCh: make(chan struct{})}
 	go l.writeLoop()
 	return l
 }
+
+// Log returns the log that writes through the queue.
+func (l *Lines) Log() Log { return l.destination.withOutput(l) }
 
 // Write queues b, which must consist of whole lines. It never fails, because the error could not be logged.
 func (l *Lines) Write(b []byte) (int, error) {
@@ -73,11 +70,11 @@ func (l *Lines) queueLocked(line []byte) {
 
 // dropNoticeLocked returns a log line with the number of dropped lines, and resets the count.
 func (l *Lines) dropNoticeLocked() []byte {
-	var line bytes.Buffer
-	slog.New(slog.NewTextHandler(&line, nil)).Warn("log lines were dropped here, because the reader was too slow",
-		"count", l.droppedCount)
+	const message = "log lines were dropped here, because the reader was too slow"
+	notice := slog.NewRecord(time.Now(), slog.LevelWarn, message, 0)
+	notice.Add("count", l.droppedCount)
 	l.droppedCount = 0
-	return line.Bytes()
+	return l.destination.formatRecord(notice)
 }
 
 func (l *Lines) writeLoop() {
@@ -94,7 +91,7 @@ func (l *Lines) writeLoop() {
 			continue
 		}
 		// After an error such as a full disk, these lines are lost. Later writes may succeed.
-		_, _ = l.output.Write(lines)
+		l.destination.write(lines)
 	}
 }
 

@@ -26,7 +26,7 @@ func (r *slowReader) Write(b []byte) (int, error) {
 func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader := new(slowReader)
-		log := NewLines(reader)
+		log := NewLines(Log{Output: reader})
 		reader.mu.Lock()
 		line := strings.Repeat("x", 1023) + "\n"
 		const written = 2 * maxQueueSize / 1024
@@ -62,7 +62,7 @@ func (b *fullDisk) Write([]byte) (int, error) {
 func TestLoggingContinuesAfterWriteErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		to := new(fullDisk)
-		log := NewLines(to)
+		log := NewLines(Log{Output: to})
 		for range 3 {
 			if _, err := io.WriteString(log, "line\n"); err != nil {
 				t.Error(err)
@@ -91,7 +91,7 @@ func (w *writes) Write(b []byte) (int, error) {
 func TestLinesOfABurstAreWrittenTogetherAndWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		to := &writes{start: make(chan struct{})}
-		log := NewLines(to)
+		log := NewLines(Log{Output: to})
 		var want string
 		for i := range 100 {
 			line := fmt.Sprintf("line %d %s\n", i, strings.Repeat("x", 100))

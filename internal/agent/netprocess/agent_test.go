@@ -14,6 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/firstkeeper"
@@ -63,8 +64,10 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if banner := a.banner(); !strings.Contains(banner, "Encrypted: AES-256-GCM, gossip key 1") {
-			t.Errorf("the banner does not say that it is encrypted:\n%s", banner)
+		var banner strings.Builder
+		a.printBanner(logs.Log{Output: &banner})
+		if !strings.Contains(banner.String(), "Encrypted: AES-256-GCM, gossip key 1") {
+			t.Errorf("the banner does not say that it is encrypted:\n%s", &banner)
 		}
 		if err := <-a.Join(); err != nil {
 			t.Error(err)

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 )
 
-// banner returns the startup message that describes the agent, in the format of Serf.
-func (p *process) banner() string {
+// printBanner prints the startup message that describes the agent, in the format of Serf.
+func (p *process) printBanner(log logs.Log) {
 	rows := [][2]string{
 		{"Cluster", fmt.Sprintf("'%s' (%s)", p.identity.Trust.ClusterName(), p.identity.Trust.Cluster())},
 		{"Node name", fmt.Sprintf("'%s'", p.identity.Identity.Name)},
@@ -21,14 +21,18 @@ func (p *process) banner() string {
 		{"Profile", string(p.node.Profile())},
 		{"Certificate", "until " + p.credential.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
 	}
-	text := rpc.LogBanner
+	text := "secgossip agent running!\n"
+	if log.Format == logs.Serf {
+		text = "Serf agent running!\n"
+	}
 	for _, row := range rows {
 		text += fmt.Sprintf("    %15s: %s\n", row[0], row[1])
 	}
+	log.Announce(text)
 	if out := p.node.ShutOut(); out != nil { // stored by an earlier run
-		text += fmt.Sprintf("\n==> WARNING: %s.\n    hint: %s\n", out.Error(), out.Hint())
+		log.Announce(fmt.Sprintf("WARNING: %s.\n    hint: %s\n", out.Error(), out.Hint()))
 	}
-	return text + "\n==> Log data will now stream in as it occurs:\n\n"
+	log.Announce("Log data will now stream in as it occurs:\n")
 }
 
 // encryptionText returns the packet cipher and the epoch at startup. The node may have received a newer epoch

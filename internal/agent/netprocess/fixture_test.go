@@ -10,6 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -42,7 +43,7 @@ func Start(at homedir.Home, settings settings.Settings, log io.Writer) (_ *testA
 		return nil, lockErr
 	}
 	w.lock = lock
-	if w.runner, err = runner.New(at, settings, runner.Account{}, io.Discard); err != nil {
+	if w.runner, err = runner.New(at, settings, runner.Account{}, logs.Log{Output: io.Discard}); err != nil {
 		lock.Close()
 		return nil, err
 	}
@@ -55,7 +56,7 @@ func Start(at homedir.Home, settings settings.Settings, log io.Writer) (_ *testA
 		_ = runnerEnd.Close()
 	}()
 	remote := serveRunner(w.link, func() {}).runner
-	if w.process, err = startProcess(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText()}, log); err != nil {
+	if w.process, err = startProcess(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText()}, logs.Log{Output: log}); err != nil {
 		return nil, errors.Join(err, w.stopRunner())
 	}
 	return w, nil

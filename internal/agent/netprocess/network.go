@@ -3,13 +3,12 @@ package netprocess
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
@@ -31,7 +30,7 @@ type controller struct {
 // Run is the main function of the network process. It runs an agent with the settings from the runner until
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
 // Run calls lost if the link to the runner breaks.
-func Run(l *link.Link, log io.Writer, lost func()) {
+func Run(l *link.Link, log logs.Log, lost func()) {
 	c := serveRunner(l, lost)
 	order := <-c.orders // the runner may wait for the clock without a time limit
 	if order == nil {
@@ -41,7 +40,7 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 	var paths pathRewriter
 	if order.SwitchUser {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
-		log = &rewritingWriter{output: log, paths: paths}
+		log.Rewrite = paths.rewrite
 	}
 	if l.Send(&link.ExitStatus{Error: paths.convertErrorForRunner(c.runAgent(order, paths, log))}) != nil {
 		lost()
@@ -126,7 +125,7 @@ func homeAndStatePaths(order *link.StartConfig) (homedir.Home, homedir.StateDir)
 }
 
 // runAgent starts an agent and executes the runner's commands until the agent stops.
-func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
+func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log logs.Log) error {
 	settings, err := settings.DecodeFromRunner(order.Settings)
 	if err != nil {
 		return err
@@ -172,7 +171,7 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 
 // awaitStop joins the cluster and waits for a reason to stop. If the node must leave the cluster first, awaitStop
 // returns the function for that.
-func (c *controller) awaitStop(p *process, log io.Writer) (leave func() error, err error) {
+func (c *controller) awaitStop(p *process, log logs.Log) (leave func() error, err error) {
 	for joined := p.Join(); err == nil; {
 		select {
 		case err = <-joined:
@@ -182,7 +181,7 @@ func (c *controller) awaitStop(p *process, log io.Writer) (leave func() error, e
 			}
 			return leave, nil
 		case <-p.leaveRequested:
-			fmt.Fprintln(log, "==> Asked to leave the cluster...")
+			log.Announce("Asked to leave the cluster...")
 			return p.node.Leave, nil
 		}
 	}
@@ -190,7 +189,7 @@ func (c *controller) awaitStop(p *process, log io.Writer) (leave func() error, e
 }
 
 // leaveCluster waits until the node has left the cluster. A second signal ends the wait.
-func (c *controller) leaveCluster(p *process, leave func() error, log io.Writer) error {
+func (c *controller) leaveCluster(p *process, leave func() error, log logs.Log) error {
 	left := make(chan error, 1)
 	go func() { left <- leave() }()
 	select {
@@ -199,7 +198,7 @@ func (c *controller) leaveCluster(p *process, leave func() error, log io.Writer)
 		return err
 	case stop := <-c.stops:
 		if stop != nil {
-			fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
+			log.Announce("Caught a second signal, stopping at once...")
 		}
 		return errors.New("stopped before the cluster knew that this node leaves")
 	}

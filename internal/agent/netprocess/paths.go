@@ -2,7 +2,6 @@ package netprocess
 
 import (
 	"errors"
-	"io"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
@@ -10,7 +9,8 @@ import (
 )
 
 // pathRewriter replaces the /proc/self/fd paths of the home and the state directory with their real paths, in
-// messages for the operator. The zero value replaces nothing.
+// messages for the operator. The zero value replaces nothing. [service.RewritePaths] does the same for RPC
+// responses.
 type pathRewriter struct{ replacer *strings.Replacer }
 
 func (r pathRewriter) rewrite(text string) string {
@@ -28,19 +28,4 @@ func (r pathRewriter) convertErrorForRunner(err error) *link.Error {
 		e.Text, e.Fix = rewritten.Text, rewritten.Fix // within the limits again
 	}
 	return e
-}
-
-// rewritingWriter is an io.Writer that rewrites paths in the log. [service.RewritePaths] does the same for
-// RPC responses.
-type rewritingWriter struct {
-	output io.Writer
-	paths  pathRewriter
-}
-
-func (r *rewritingWriter) Write(b []byte) (int, error) {
-	// Use a single Write, because the underlying writer expects whole lines.
-	if _, err := r.output.Write([]byte(r.paths.rewrite(string(b)))); err != nil {
-		return 0, err
-	}
-	return len(b), nil
 }

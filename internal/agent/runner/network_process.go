@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
@@ -17,7 +17,7 @@ type networkProcess struct {
 	host     Host
 	home     homedir.Home
 	homeLock *os.File
-	log      io.Writer
+	log      logs.Log
 
 	*Network  // nil until the process has started
 	link      *link.Link

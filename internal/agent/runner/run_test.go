@@ -49,7 +49,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	check(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	check(t, os.Chmod(program, 0o755))
 	log := new(syncLog)
-	gate := &logs.Gate{Output: log}
+	gate := logs.NewGate(logs.Log{Output: log})
 	r, err := newRunner(newHome(t), gate, "event-handler=member-join="+program)
 	check(t, err)
 	t.Cleanup(func() { check(t, r.Close()) })
@@ -114,7 +114,7 @@ func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	if err := r.superviseNetwork(l, gate, signals); err == nil || err.Error() != "stopped twice" {
 		t.Errorf("got %v", err)
 	}
-	gate.Release("")
+	gate.Release()
 	if strings.Contains(log.String(), "did not finish in time") {
 		t.Errorf("handlers were waited for:\n%s", log)
 	}
@@ -128,7 +128,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	r, gate, _ := newRunnerWithEvent(t, "sleep 0.2")
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGHUP
-	r.drainHandlers(gate, signals)
+	r.drainHandlers(gate.Log(), signals)
 	if got := r.handlers.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
 		t.Errorf("%d runs are over, %d of them failed; want one that did its work", got.Runs, got.Failures)
 	}
@@ -139,7 +139,7 @@ func TestNetworkProcessOfARefusedStartEndsWithoutSettings(t *testing.T) {
 	at := newHome(t)
 	check(t, os.WriteFile(filepath.Join(string(at), "bundle.pem"), []byte("damaged"), 0o600))
 	served := make(chan error, 1)
-	host := Host{CheckDescriptors: func(int) error { return nil }, Spawn: func(_, _ *os.File, _ io.Writer) (*Network, error) {
+	host := Host{CheckDescriptors: func(int) error { return nil }, Spawn: func(_, _ *os.File, _ logs.Log) (*Network, error) {
 		ours, theirs := net.Pipe()
 		exited := make(chan error)
 		go func() {
@@ -151,7 +151,7 @@ func TestNetworkProcessOfARefusedStartEndsWithoutSettings(t *testing.T) {
 		kill := func() { t.Error("the process is killed, want it to end with the link") }
 		return &Network{Pipe: ours, Wait: func() { <-exited }, Kill: kill}, nil
 	}}
-	if err := Run(host, at, loopback.Settings(), nil, io.Discard, nil); !errors.Is(err, link.ErrSetup) {
+	if err := Run(host, at, loopback.Settings(), nil, logs.Log{Output: io.Discard}, nil); !errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v, want %v", err, link.ErrSetup)
 	}
 	if len(served) == 0 {

@@ -24,7 +24,7 @@ func (s *service) StreamLogs(
 			return connect.NewError(connect.CodeInvalidArgument, "level: "+err.Error())
 		}
 	}
-	reader, ok := s.Logs.OpenReader(level)
+	reader, ok := s.Logs.OpenReader(level, req.GetSerfFormat())
 	if !ok {
 		return connect.NewError(connect.CodeResourceExhausted, "too many streams are open")
 	}

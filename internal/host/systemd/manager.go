@@ -1,6 +1,5 @@
-// Package systemd integrates the agent with systemd. A [Manager] reports readiness and status (sd_notify(3)),
-// and [Log] adds a priority to each log line for the journal (sd-daemon(3)). Without systemd, both do
-// nothing. The tests run the unit file of packaging/ under a private systemd instance.
+// Package systemd integrates the agent with systemd. A [Manager] reports readiness and status (sd_notify(3)), and does
+// nothing without systemd. The tests run the unit file of packaging/ under a private systemd instance.
 package systemd
 
 import (

@@ -2,21 +2,12 @@ package systemd
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// Log returns the writer for a log that goes to file. If file is the journal, each line gets its priority.
-func Log(file *os.File) io.Writer {
-	if IsJournal(file) {
-		return journal{file}
-	}
-	return file
-}
 
 // IsJournal reports whether file is the stream to the journal. Child processes inherit $JOURNAL_STREAM even if their
 // output is a pipe, so IsJournal compares the device and the inode.

@@ -3,13 +3,9 @@
 package systemd
 
 import (
-	"io"
 	"os"
 	"time"
 )
-
-// Log returns file, because the journal exists only on Linux.
-func Log(file *os.File) io.Writer { return file }
 
 // IsJournal reports whether file is the stream to the journal, which exists only on Linux.
 func IsJournal(*os.File) bool { return false }

@@ -19,14 +19,15 @@ import (
 const DefaultTimeout = client.DefaultTimeout
 
 // Env holds the standard streams, the global flags and the state that all commands share. Package main and the flags
-// set the exported fields before a command runs. Only `agent` then replaces Stderr, with its log. A command that needs
-// another address or timeout passes it to a method such as ConnectTo.
+// set the exported fields before a command runs. Only `agent` then sets LogFormat. A command that needs another
+// address or timeout passes it to a method such as ConnectTo.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Prompter       prompt.Prompter // asks for passphrases on these streams
 
-	Version string // the release number of this program
+	LogFormat string // the format of warnings and errors; empty for text
+	Version   string // the release number of this program
 
 	// WorkFactor is the cost of the key derivation for passphrases. Zero selects the default of package
 	// keyring. Only tests set it.

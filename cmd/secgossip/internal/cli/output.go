@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/host/systemd"
 	"github.com/secgossip/secgossip/internal/parse/sanitize"
 	"github.com/secgossip/secgossip/internal/problem"
 )
@@ -57,8 +60,21 @@ func (e *Env) PrintRecord(v any, text func() string) error {
 }
 
 // Warn prints a warning on stderr.
-func (e *Env) Warn(text string, args ...any) {
-	fmt.Fprintln(e.Stderr, problem.WarningLabel+sanitize.HideSecrets(e.Hint(text, args...)))
+func (e *Env) Warn(text string, args ...any) { e.printWarning(e.Hint(text, args...)) }
+
+func (e *Env) printWarning(text string) {
+	e.Log().Print(slog.LevelWarn, "secgossip: ", sanitize.HideSecrets(text))
+}
+
+// PrintError prints an error message on stderr.
+func (e *Env) PrintError(text string) {
+	e.Log().Print(slog.LevelError, "secgossip: error: ", term.SafeLines(sanitize.HideSecrets(text)))
+}
+
+// Log returns stderr as a log, in which each line has a level.
+func (e *Env) Log() logs.Log {
+	file, isFile := term.FileOf(e.Stderr)
+	return logs.Log{Output: e.Stderr, Format: e.LogFormat, IsJournal: isFile && systemd.IsJournal(file)}
 }
 
 // OutputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.

@@ -3,7 +3,6 @@ package serfcmd
 import (
 	"context"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -88,24 +87,12 @@ func RunSerf(e *cli.Env, args []string, limit time.Duration) int {
 
 // serfAgent runs `serf agent` and returns its exit code. The Serf settings override the settings of the home.
 func serfAgent(e *cli.Env, flags config.Config, handlerFlags settings.Values, files []string) int {
-	from, log, err := os.Pipe()
-	if err != nil {
-		e.Warn(err.Error())
-		return session.ExitFailed
-	}
-	written := make(chan struct{})
-	go func() {
-		serf.CopyLog(e.Stdout, from)
-		close(written)
-	}()
-	defer func() {
-		log.Close()
-		<-written
-	}()
-	os.Stderr = log // the network process inherits this as its stderr
+	log := e.CopyWithStderr(e.Stdout).Log()
+	log.Format = logs.Serf
+	os.Stderr = os.Stdout // the network process inherits this as its stderr
 	home, err := e.Home()
 	if err != nil {
-		fmt.Fprintf(log, "==> %v\n", err)
+		log.Announce(err.Error())
 		return session.ExitFailed
 	}
 	own := settings.NewFiles(home, nil)
@@ -121,12 +108,11 @@ func serfAgent(e *cli.Env, flags config.Config, handlerFlags settings.Values, fi
 		if err != nil {
 			return settings.Settings{}, err
 		}
-		// serf.CopyLog converts the text format to Serf's format
-		return inHome.Merge(translated).Merge(handlerFlags).Add("log-format", logs.Text).Parse()
+		return inHome.Merge(translated).Merge(handlerFlags).Parse()
 	}
 	all, err := merge(own.Read())
 	if err != nil {
-		fmt.Fprintf(log, "==> %s\n", term.SafeLines(err.Error()))
+		log.Announce(term.SafeLines(err.Error()))
 		return session.ExitFailed
 	}
 	signals, last := make(chan os.Signal, 4), make(chan os.Signal, 4)
@@ -141,11 +127,11 @@ func serfAgent(e *cli.Env, flags config.Config, handlerFlags settings.Values, fi
 			signals <- s
 		}
 	}()
-	fmt.Fprintln(log, "==> Starting Serf agent...")
+	log.Announce("Starting Serf agent...")
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
 	err = agent.Run(e.Version, home, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
-		fmt.Fprintf(log, "==> %s\n", term.SafeLines(rpc.ErrorText(err)))
+		log.Announce(term.SafeLines(rpc.ErrorText(err)))
 		if hint := session.HintOf(err); hint != nil {
 			e.Warn("hint: " + term.SafeLines(e.LocalizeHint(hint)))
 		}
