@@ -1,11 +1,13 @@
 package members
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -104,6 +106,53 @@ func (c *Clock) Cluster() time.Time {
 		return now.Add(view.Offset)
 	}
 	return now
+}
+
+const (
+	// lagWitnesses is the maximum number of members whose clocks MeasureLag reads.
+	lagWitnesses = 8
+
+	// lagTries and lagTryInterval limit the wait for their answers.
+	lagTries       = 6
+	lagTryInterval = 500 * time.Millisecond
+)
+
+// MeasureLag returns how far this host's clock is behind the majority of clocks, or zero if it is within pki.Tolerance.
+// It measures only if the clock of the given member is far ahead, and may then block for three seconds.
+//
+// A machine that was paused does not notice the pause. Its samples from before the pause outvote the new samples for
+// minutes, so MeasureLag reads the clocks of some random members again.
+func (c *Clock) MeasureLag(ctx context.Context, member *guard.Peer) time.Duration {
+	if ahead, _ := c.OffsetOf(member); ahead <= pki.Tolerance {
+		return 0
+	}
+	view := c.View()
+	if !view.IsOff() {
+		view = newClockView(c.readClocks(ctx, c.members.RandomPeers(lagWitnesses)))
+	}
+	if view.Offset <= pki.Tolerance {
+		return 0
+	}
+	return view.Offset
+}
+
+// readClocks checks the paths to the members, and returns the offsets of the clocks of the members that answer in time.
+func (c *Clock) readClocks(ctx context.Context, pending []*guard.Peer) (offsets []time.Duration) {
+	start := time.Now()
+	for try := 0; ; try++ {
+		var silent []*guard.Peer
+		for _, p := range pending {
+			if !c.members.transport.ConfirmPath(p, start) {
+				silent = append(silent, p)
+			} else if ahead, isRead := c.OffsetOf(p); isRead {
+				offsets = append(offsets, ahead)
+			}
+		}
+		pending = silent
+		if len(pending) == 0 || try == lagTries || !retry.Sleep(ctx, lagTryInterval) {
+			return offsets
+		}
+	}
 }
 
 // isPlausible reports whether the credential of this node is valid at a time. At other times, honest members would
