@@ -10,8 +10,7 @@ import (
 )
 
 // An event is fired while a host is cut off. Then the clocks of some other hosts jump an hour ahead, so these hosts
-// send the event as expired. If all clocks jump, the host is like a machine that was paused: its own clock and its
-// samples of the other clocks still show the earlier time.
+// send the event as expired. If all clocks jump, the host is like a machine that was paused.
 func TestOnlyAMajorityOfClocksExpiresAnEvent(t *testing.T) {
 	for name, test := range map[string]struct {
 		others, ahead int // number of other hosts, and of those whose clocks jump
