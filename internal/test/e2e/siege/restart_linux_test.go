@@ -20,6 +20,7 @@ func BenchmarkRestartWithBacklog(b *testing.B) {
 }
 
 func restartWithBacklog(b *testing.B) {
+	b.Setenv("GOGC", "") // agents inherit the setting that speeds up a compiler
 	c := newCluster(b, 1)
 	node := c.nodes[0]
 	c.must(c.WriteProgram("hang.sh", "#!/bin/sh\nexec sleep 100000\n"))
