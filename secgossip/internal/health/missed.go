@@ -3,25 +3,37 @@ package health
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
+// lostWarningTime is how long lost events cause a warning. They then become advice, because a dismissal needs the name
+// of an event, and only their number is known.
+const lostWarningTime = 2 * time.Hour
+
 // missedEventProblems returns problems for the events that this host missed while it was down or partitioned.
 func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	texts := make(map[*problem.Declaration][]string)
 	counts := make(map[*problem.Declaration]uint64)
+	isRecent := make(map[*problem.Declaration]bool)
 	for _, missed := range mergePayloads(m.config.Owner.MissedEvents()) {
 		kind := classifyMissed(missed)
 		texts[kind] = append(texts[kind], describeMissed(missed))
 		counts[kind] += missed.Count
+		isRecent[kind] = isRecent[kind] || m.config.Now().Sub(missed.NotedAt) < lostWarningTime
 	}
 	for _, kind := range []*problem.Declaration{problem.EventsExpired, problem.EventsLost} {
-		if len(texts[kind]) > 0 {
-			all = append(all, kind.New(missedEventsText(counts[kind]), joinLatestFirst(texts[kind])))
+		if len(texts[kind]) == 0 {
+			continue
 		}
+		found := kind.New(missedEventsText(counts[kind]), joinLatestFirst(texts[kind]))
+		if kind == problem.EventsLost && !isRecent[kind] {
+			found.Severity = problem.Advice
+		}
+		all = append(all, found)
 	}
 	return all
 }
