@@ -100,8 +100,8 @@ func StoreAgreementKey(path string, l *Locker, k *AgreementKey) error {
 	return storePEM(path, l, k.pem)
 }
 
-// LoadAgreementKey reads a file that StoreAgreementKey wrote. The errors are those of Locker.ReadFile, and
-// ErrForeign if the file does not hold an X25519 key.
+// LoadAgreementKey reads a file that StoreAgreementKey wrote. The errors are those of CheckSecretFile and
+// Locker.Open, and ErrForeign if the file does not hold an X25519 key.
 func LoadAgreementKey(path string, l *Locker) (*AgreementKey, error) {
 	return loadPEM(path, l, parseAgreementKey)
 }

@@ -86,7 +86,7 @@ func TestEveryReaderRefusesUnsafeFiles(t *testing.T) {
 		"OpenPassphrase":    func(path string) error { _, err := OpenPassphraseLocker(path); return err },
 		"OpenCredential":    func(path string) error { _, err := OpenCredentialLocker(path); return err },
 		"ReadClientKeyFile": func(path string) error { _, err := ReadClientKeyFile(path); return err },
-		"ReadFile":          func(path string) error { _, err := locker.ReadFile(path); return err },
+		"readPlaintext":     func(path string) error { _, err := locker.readPlaintext(path); return err },
 		"LoadSigningKey":    func(path string) error { _, err := LoadSigningKey(path, locker); return err },
 		"LoadAgreementKey":  func(path string) error { _, err := LoadAgreementKey(path, locker); return err },
 		"OpenFile":          func(path string) error { _, err := OpenFile(path, locker); return err },
@@ -145,7 +145,7 @@ func TestEveryReaderHasASizeLimit(t *testing.T) {
 		if err := os.Truncate(path, size); err != nil {
 			t.Fatal(err)
 		}
-		_, sealedErr := locker.ReadFile(path)
+		_, sealedErr := locker.readPlaintext(path)
 		_, plainErr := ReadClientKeyFile(path)
 		_, machineErr := OpenMachineLocker(path)
 		_, identityErr := OpenIdentityLocker(path)

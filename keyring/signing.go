@@ -123,8 +123,8 @@ func StoreSigningKey(path string, l *Locker, k *SigningKey) error {
 	return storePEM(path, l, k.pem)
 }
 
-// LoadSigningKey reads a file that StoreSigningKey wrote. The errors are those of Locker.ReadFile, and
-// ErrForeign if the file does not hold an Ed25519 key.
+// LoadSigningKey reads a file that StoreSigningKey wrote. The errors are those of CheckSecretFile and
+// Locker.Open, and ErrForeign if the file does not hold an Ed25519 key.
 func LoadSigningKey(path string, l *Locker) (*SigningKey, error) {
 	return loadPEM(path, l, parseSigningKey)
 }

@@ -2,9 +2,7 @@ package pki
 
 import (
 	"crypto/ed25519"
-	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 )
 
@@ -43,14 +41,4 @@ func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 			certSubject, ErrProfile)
 	}
 	return id, nil
-}
-
-// PeerIdentity returns the identity of the peer after a completed handshake. The connection must use a
-// configuration from [Trust.ServerTLS] or [Trust.ClientTLS], which verifies the chain.
-func PeerIdentity(state tls.ConnectionState, cluster Name) (Identity, error) {
-	// Until the handshake is complete, the peer has not proven that it has the private key of its certificate.
-	if !state.HandshakeComplete || len(state.PeerCertificates) == 0 {
-		return Identity{}, errors.New("the peer has not proven an identity")
-	}
-	return IdentityOf(state.PeerCertificates[0], cluster)
 }

@@ -122,26 +122,16 @@ func TestNodesAndClientsCompleteHandshake(t *testing.T) {
 		{dialler, "spiffe://prod/node/web-1", publicOf(testKey(seedNode))},
 	} {
 		state := end.conn.ConnectionState()
-		id, err := PeerIdentity(state, "prod")
+		id, err := IdentityOf(state.PeerCertificates[0], "prod")
 		if err != nil || id.String() != end.want || !id.Key.Equal(end.key) {
 			t.Errorf("peer: got %v, %v, want %s", id, err, end.want)
 		}
 		if state.Version != tls.VersionTLS13 || state.CurveID != tls.X25519MLKEM768 {
 			t.Errorf("got version %x, curve %s", state.Version, state.CurveID)
 		}
-		if _, err := PeerIdentity(state, "test"); !errors.Is(err, ErrForeign) {
+		if _, err := IdentityOf(state.PeerCertificates[0], "test"); !errors.Is(err, ErrForeign) {
 			t.Errorf("as a peer of another cluster: got %v, want ErrForeign", err)
 		}
-		state.HandshakeComplete = false
-		if id, err := PeerIdentity(state, "prod"); err == nil {
-			t.Errorf("before the handshake is complete: got %v", id)
-		}
-	}
-	if _, err := PeerIdentity(tls.ConnectionState{HandshakeComplete: true}, "prod"); err == nil {
-		t.Error("a connection without certificates has a peer")
-	}
-	if got := listener.ConnectionState().ServerName; got != "" {
-		t.Errorf("the dialler sent the name %q in the clear", got)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
@@ -189,7 +190,7 @@ func (c *cluster) timeRotation(keeper *host) (took time.Duration) {
 	c.t.Helper()
 	begin := time.Now()
 	rotation := must(keeper.node.Rotate(c.t.Context(), func(p Progress) {
-		if p.Step == StepUsing {
+		if p.Step == epochs.StepUsing {
 			took = time.Since(begin).Round(time.Millisecond)
 		}
 	}))(c.t)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Two hosts reach each other only through a third host. Host b has more problems than fit into its report. With this
@@ -17,7 +19,7 @@ func TestLargeWarningReachesAHostWithoutADirectPath(t *testing.T) {
 			config.Problems = func() (all []Problem) {
 				for i := range 8 {
 					what := fmt.Sprintf("handler %d failed %s", i, strings.Repeat("x", 133))
-					all = append(all, Problem{What: what, Severity: SeverityCritical})
+					all = append(all, Problem{What: what, Severity: problem.Critical})
 				}
 				return all
 			}

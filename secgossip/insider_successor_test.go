@@ -8,6 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -50,8 +51,8 @@ func TestReplacedKeyDoesNotSpeakAsItsSuccessor(t *testing.T) {
 				t.Errorf("%d runs: a accepts %d packets of the former key as packets of the successor, want 0",
 					runs, got)
 			}
-			if got := a.path("d"); got != PathUDP {
-				t.Errorf("%d runs: the path to the successor is %q, want %q", runs, got, PathUDP)
+			if got := a.path("d"); got != members.PathUDP {
+				t.Errorf("%d runs: the path to the successor is %q, want %q", runs, got, members.PathUDP)
 			}
 			if runs > 3 {
 				c.wantEvictionEndsInfluence(a, former)

@@ -360,7 +360,7 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 // even after a restart.
 func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 	skipIfShort(t)
-	for _, step := range []Step{StepInstalled, StepUsing} {
+	for _, step := range []epochs.Step{StepInstalled, epochs.StepUsing} {
 		for _, restart := range []bool{false, true} {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				a, b, d := c.host("a"), c.host("b"), c.host("d")

@@ -26,7 +26,7 @@ func (s *service) ListProblems(
 		out.Problems = append(out.Problems, &secgossipv1.Problem{
 			Code: p.Code, Nodes: p.Nodes, What: p.String(), Cause: p.Cause, Next: p.Step(),
 			Severity: string(p.Severity), Since: timestamppb.New(p.Since), Unanswered: p.Unanswered,
-			Kind:     string(cmp.Or(p.Kind, secgossip.KindOther)),
+			Kind:     string(cmp.Or(p.Kind, problem.Other)),
 			Commands: p.Commands,
 		})
 	}

@@ -41,7 +41,7 @@ func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if id, err := pki.PeerIdentity(conn.ConnectionState(), "demo"); err != nil || id.Name != "b" {
+		if id, err := pki.IdentityOf(conn.ConnectionState().PeerCertificates[0], "demo"); err != nil || id.Name != "b" {
 			t.Errorf("the keeper shows %v (%v)", id, err)
 		}
 		if _, err := conn.Write([]byte("hello")); err != nil {
