@@ -13,10 +13,13 @@ import (
 
 // AskStatus fetches the health and the members once, and updates the view. It omits the parts that the client may
 // not read, because the agent would refuse and audit each call.
-func (w *Watcher) AskStatus(ctx context.Context) error {
+func (w *Watcher) AskStatus(ctx context.Context) error { return w.askStatus(ctx, nil) }
+
+// askStatus is like AskStatus. See readHealth for info.
+func (w *Watcher) askStatus(ctx context.Context, info *secgossipv1.GetInfoResponse) error {
 	membersNote := findMissingGrant(w.session, rpcauth.MembersRead)
 	keysNote := findMissingGrant(w.session, rpcauth.KeysRead, rpcauth.KeysRotate)
-	health, members, err := readGrantedHealth(ctx, w.session, membersNote == "", keysNote == "")
+	health, members, err := readGrantedHealth(ctx, w.session, membersNote == "", keysNote == "", info)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -41,7 +44,7 @@ func (w *Watcher) AskStatus(ctx context.Context) error {
 // readGrantedHealth returns the parts of the health that the client may read. It always makes a call, so that a lost
 // agent causes an error.
 func readGrantedHealth(
-	ctx context.Context, s *session.Session, canReadMembers, canReadKeys bool,
+	ctx context.Context, s *session.Session, canReadMembers, canReadKeys bool, info *secgossipv1.GetInfoResponse,
 ) (Health, *secgossipv1.ListMembersResponse, error) {
 	switch {
 	case !canReadMembers && canReadKeys:
@@ -51,7 +54,7 @@ func readGrantedHealth(
 		_, err := rpc.CallWithTimeout(ctx, s.Timeout, s.FetchTrust, new(secgossipv1.FetchTrustRequest))
 		return Health{}, nil, err
 	}
-	return readHealth(ctx, s, canReadKeys)
+	return readHealth(ctx, s, canReadKeys, info)
 }
 
 // ResultsGrantNote is the note for a client that may not ask for the results of events.

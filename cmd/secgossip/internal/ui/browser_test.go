@@ -69,7 +69,10 @@ func openConsole(t *testing.T) *console {
 			})
 			return event, nil
 		},
-		Security: func(context.Context) ([]Table, error) {
+		Security: func(_ context.Context, part string) ([]Table, error) {
+			if part == "sandbox" {
+				return []Table{{Title: "Sandbox layers"}}, nil
+			}
 			name := c.view.Load().Cluster
 			return []Table{
 				{Title: "Clients", Columns: []string{"Name", "Grants"}, Rows: slices.Repeat([][]string{{name, "admin"}}, 30)},
@@ -273,7 +276,7 @@ func showFailedHostsOnTheMap(c *console) {
 	c.awaitText("th[aria-sort]", "Status")
 	c.awaitText("tbody tr", "web-2failed")
 	c.openTab("Cluster")
-	c.awaitText(".map .unknown", "all live hosts are about equally near")
+	c.awaitText(".map .unknown", "all live hosts are near each other")
 	c.Type("/web-2")
 	c.Await("document.querySelector('.map .tags').textContent === 'web-2failed'")
 	c.followLink(".map a", "web-2")

@@ -41,8 +41,9 @@ type Page struct {
 	JobRuns func(ctx context.Context, job, host string) (RunList, error)
 	// Event returns the result of an event. Its name may be empty.
 	Event func(ctx context.Context, id, name string) (Event, error)
-	// Security returns the tables of the page Security.
-	Security func(context.Context) ([]Table, error)
+	// Security returns the tables of the page Security. The part "sandbox" is large, and rarely changes. The part
+	// "access" has the other tables.
+	Security func(ctx context.Context, part string) ([]Table, error)
 	// Fire fires an event for all hosts, and returns its ID.
 	Fire func(ctx context.Context, name, payload string) (id string, err error)
 
@@ -118,7 +119,7 @@ func (p *Page) handler(host string) http.Handler {
 		return p.Event(r.Context(), r.FormValue("id"), r.FormValue("name"))
 	}))
 	mux.Handle("GET /security", serveData(p.key, func(r *http.Request) ([]Table, error) {
-		return p.Security(r.Context())
+		return p.Security(r.Context(), r.FormValue("part"))
 	}))
 	mux.Handle("POST /fire", http.MaxBytesHandler(serveData(p.key, func(r *http.Request) (string, error) {
 		var event struct{ Name, Payload string }

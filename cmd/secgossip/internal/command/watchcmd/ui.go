@@ -52,8 +52,8 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 				Event: func(ctx context.Context, id, name string) (ui.Event, error) {
 					return console.ReadEvent(ctx, s, id, name)
 				},
-				Security: func(ctx context.Context) ([]ui.Table, error) {
-					return console.ReadSecurity(ctx, s, w.Snapshot(), format)
+				Security: func(ctx context.Context, part string) ([]ui.Table, error) {
+					return console.ReadSecurity(ctx, s, w.Snapshot(), format, part)
 				},
 				Fire: func(ctx context.Context, name, payload string) (string, error) {
 					return console.FireEvent(ctx, s, name, payload)

@@ -29,7 +29,7 @@ export function mapCard(view) {
   const whyEmpty =
     hosts.length < 2
       ? 'there is no map, because the agent has measured no round trip to a live host'
-      : !(x.width > farApart) && 'there is no map, because all live hosts are about equally near to each other';
+      : !(x.width > farApart) && 'there is no map, because all live hosts are near each other';
   const scale = 80 / Math.max(x.width, y.width * aspect); // one scale for both axes preserves distances
   const from = hosts.find(host => host.name === getOption('from')) ?? hosts.find(host => host.name === view.node);
   const timeOf = host => (from ? formatRoundTrip(estimateRoundTrip(from.place, host.place)) : 'select');
@@ -63,7 +63,7 @@ export function mapCard(view) {
       isPlaced(host) ? drawButton(host) : isLive(host) ? h('span.soft', 'not measured') : hostStatus(host),
     );
   const found = search(listed, host => host.name);
-  const legend = from ? `Estimated round trips from ${from.name}. Select a time to start from that host:` : 'Hosts:';
+  const legend = from ? `Estimated round trips from ${from.name}. To measure from another host, select its time.` : 'Hosts:';
   return card(
     'map',
     'Round trips',

@@ -9,11 +9,12 @@ import {doubtOf, read} from './state.js';
 const findPause = tables => Math.max(5 * second, JSON.stringify(tables).length);
 
 export function securityView(view) {
-  const answer = read(view, 'security', {}, findPause);
+  const access = read(view, 'security', {part: 'access'}, findPause),
+    sandbox = read(view, 'security', {part: 'sandbox'});
   return [
     heading('Security'),
     keyCard(view),
-    note(doubtOf(view, answer)),
-    answer.data?.map((list, i) => tableCard('security-' + i, list)),
+    note(doubtOf(view, access) || doubtOf(view, sandbox)),
+    [...(access.data ?? []), ...(sandbox.data ?? [])].map((list, i) => tableCard('security-' + i, list)),
   ];
 }

@@ -48,7 +48,7 @@ const triggerOf = view =>
 // read returns the latest answer for a path. It has data, an error, or neither before the first answer. After an error,
 // it keeps its previous data. read asks again soon if the view has changed, and then less and less often. findPause may
 // return a shorter pause for the data.
-export function read(view, path, parameters, findPause) {
+export function read(view, path, parameters, findPause = () => idlePause) {
   path += '?' + new URLSearchParams(parameters);
   const answer = answers.get(path) ?? {askedAt: -Infinity};
   answers.delete(path); // the oldest entry is then the entry that was not shown for the longest time
