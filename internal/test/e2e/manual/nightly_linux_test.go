@@ -12,6 +12,7 @@ func TestNightlyJobReportsAHostThatIsOff(t *testing.T) {
 		h[name].MustRun("mkdir", "-p", "/var/backups", "/home")
 	}
 	h.addFolders("nightly", firstHosts...)
+	h.onLaptop(0, "secgossip apply site/hosts")
 	h.runSections(t, recipesPage, nil, "A nightly job")
 	jobs := regexp.MustCompile(`(?m)^\d+ \d+ \* \* \* (.*)$`).FindAllStringSubmatch(readPage(t, recipesPage), -1)
 	if len(jobs) != 2 {
