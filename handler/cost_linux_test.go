@@ -58,7 +58,7 @@ func BenchmarkRun(b *testing.B) {
 		bareFirst = append(bareFirst, began(string(out), start))
 
 		start = monotonicTime()
-		deliverRecorded(r, Event{Kind: KindUser, Name: "x", EventID: strconv.Itoa(len(first))})
+		deliver(r, Event{Kind: KindUser, Name: "x", EventID: strconv.Itoa(len(first))})
 		result := receive(b, results)
 		if !result.Done() {
 			b.Fatal(result.ExitCode, result.Err, result.Stderr)

@@ -12,9 +12,9 @@ const drainPollInterval = 20 * time.Millisecond
 
 // Drain waits until all handlers are idle, and returns false if ctx ends first. It ignores the queue of a
 // handler that cannot run. Drain does not stop new events, so call it after the last Dispatch.
-func (r *Runner) Drain(ctx context.Context) bool {
+func (en *Engine) Drain(ctx context.Context) bool {
 	for range pace.TickFromNow(ctx, drainPollInterval) {
-		if r.isIdle() {
+		if en.isIdle() {
 			return true
 		}
 	}
@@ -23,13 +23,13 @@ func (r *Runner) Drain(ctx context.Context) bool {
 
 // isIdle reports whether no handler has work that it can do, including handlers that a reload has removed. It
 // reads the queues before inProgress, so that it cannot miss an event that moves from a queue to a worker.
-func (r *Runner) isIdle() bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	for _, w := range r.handlers {
-		if waiting, _, _ := w.queue.counts(); waiting > 0 && w.currentProblem() == "" {
+func (en *Engine) isIdle() bool {
+	en.mu.RLock()
+	defer en.mu.RUnlock()
+	for _, w := range en.jobs {
+		if waiting, _ := w.queue.length(); waiting > 0 && w.currentProblem() == "" {
 			return false
 		}
 	}
-	return r.inProgress.Load() == 0
+	return en.inProgress.Load() == 0
 }

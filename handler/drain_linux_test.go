@@ -12,7 +12,7 @@ func TestDrainWaitsForRunningAndQueuedEvents(t *testing.T) {
 	results := make(chan Result, 8)
 	r := launch(t, Config{Specs: []Spec{everyEvent(script(t, "sleep 0.1"))}, OnResult: func(r Result) { results <- r }})
 	for range 3 {
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindUser, Name: "x"})
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -27,7 +27,7 @@ func TestDrainWaitsForRunningAndQueuedEvents(t *testing.T) {
 func TestDrainEndsThoughAHandlerHangs(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := launch(t, Config{Specs: []Spec{everyEvent(install(t, "testdata/hang.sh"))}})
-	r.Dispatch(uniqueEvent(t))
+	deliver(r, uniqueEvent(t))
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -42,7 +42,7 @@ func TestDrainWaitsForARunOfAHandlerThatIsGone(t *testing.T) {
 	spec := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done"))
 	spec.Settings = Settings{Writable: []string{dir}}
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
-	r.Dispatch(uniqueEvent(t))
+	deliver(r, uniqueEvent(t))
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	reload(t, r)
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

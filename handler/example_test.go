@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-// Parse a handler in the syntax of Serf, and find the events for which a Runner would start it.
+// Parse a handler in the syntax of Serf, and find the events for which an Engine would start it.
 func Example() {
 	spec, err := handler.ParseSpec("user:deploy-*,member-join=/usr/local/bin/update")
 	if err != nil {

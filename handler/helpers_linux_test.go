@@ -1,13 +1,19 @@
 package handler
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 	"github.com/secgossip/secgossip/internal/test/missing"
 )
@@ -63,26 +69,95 @@ func everyEvent(program string) Spec {
 	return Spec{Filters: []Filter{{Kind: kindAny}}, Program: program}
 }
 
-// launch starts a Runner that is closed when the test ends.
-func launch(t testing.TB, config Config) *Runner {
+// launch starts an Engine as the agent does, and closes it when the test ends. Its table is new, unless config has a
+// folder for it.
+func launch(t testing.TB, config Config) *Engine {
 	t.Helper()
 	needConfinement(t)
 	if config.ScratchRoot == "" {
 		config.ScratchRoot = folder(t)
 	}
-	r, err := New(config)
+	if config.Table.Folder == "" {
+		config.Table.Folder = t.TempDir()
+	}
+	en, err := New(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeRunner(t, r) })
-	return r
+	t.Cleanup(func() { closeEngine(t, en) })
+	en.Resume()
+	return en
 }
 
-func closeRunner(t testing.TB, r *Runner) {
+// checkConfig returns the error of CheckConfig.
+func checkConfig(config Config) error {
+	_, err := CheckConfig(config)
+	return err
+}
+
+// deliver passes an event, a query or a value to en, as the agent does. It returns e with its id and its expiry.
+func deliver(en *Engine, e Event) Event {
+	switch e.Kind {
+	case KindValue:
+		en.SetValues([]Event{e})
+		en.queueDueValues(map[refusedValue]bool{})
+	case KindUser, KindQuery:
+		e = completeEvent(e)
+		en.Deliver(e, newDelivery(e))
+	default:
+		en.Dispatch(e)
+	}
+	return e
+}
+
+// completeEvent gives e an id and an expiry, unless it has them.
+func completeEvent(e Event) Event {
+	e.EventID = cmp.Or(e.EventID, fmt.Sprintf("%030x00", rand.Uint64()))
+	e.Expires = cmp.Or(e.Expires, time.Now().Add(time.Hour))
+	return e
+}
+
+func newDelivery(e Event) Delivery {
+	d := Delivery{IssuedAt: time.UnixMilli(int64(e.LTime))}
+	if e.Kind == KindUser {
+		d.Input = outcome.NewInput(e.Payload, sha256.Sum256(e.Payload), len(e.Payload))
+	}
+	return d
+}
+
+// listOutputs returns the active runs, or else the finished runs that have an output, oldest first.
+func listOutputs(en *Engine, name string, isActive bool) []Run {
+	runs := en.Runs(RunFilter{Name: name, HasOutput: true}).Runs
+	return slices.DeleteFunc(runs, func(run Run) bool { return run.Output.IsActive != isActive })
+}
+
+func listActiveRuns(en *Engine) []Run   { return listOutputs(en, outcome.AllJobs, true) }
+func listFinishedRuns(en *Engine) []Run { return listOutputs(en, outcome.AllJobs, false) }
+
+// listHistory returns the runs that `get --history` shows for a name, oldest first.
+func listHistory(en *Engine, name string) []Run {
+	runs := slices.DeleteFunc(en.Runs(RunFilter{Name: name}).Runs, func(run Run) bool { return !run.IsInHistory })
+	slices.SortStableFunc(runs, func(a, b Run) int { return cmp.Compare(a.Begin, b.Begin) })
+	return runs
+}
+
+// listProblems returns the problems that have the code of one of the declarations.
+func listProblems(en *Engine, declarations ...*problem.Declaration) []problem.Problem {
+	return slices.DeleteFunc(en.Problems(nil), func(found problem.Problem) bool {
+		return !slices.ContainsFunc(declarations, func(d *problem.Declaration) bool { return d.Code == found.Code })
+	})
+}
+
+// listFailures returns the problems about runs that have left their work undone.
+func listFailures(en *Engine) []problem.Problem {
+	return listProblems(en, problem.HandlerFailed, problem.HandlerInterrupted, problem.HandlerIncomplete)
+}
+
+func closeEngine(t testing.TB, en *Engine) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if err := r.Close(ctx); err != nil {
+	if err := en.Close(ctx); err != nil {
 		t.Error(err)
 	}
 }
@@ -97,9 +172,11 @@ func runConfig(t testing.TB, config Config, e Event) Result {
 	t.Helper()
 	results := make(chan Result, 1)
 	config.OnResult = func(r Result) { results <- r }
-	if matched := launch(t, config).Dispatch(e); matched != 1 {
-		t.Fatalf("%d handlers matched, want 1", matched)
+	en := launch(t, config)
+	if matched, degraded := en.Matching(e), en.Stats()[0].Degraded; matched != 1 || degraded != "" {
+		t.Fatalf("got %d matching jobs and the problem %q, want one healthy job", matched, degraded)
 	}
+	deliver(en, e)
 	return receive(t, results)
 }
 

@@ -25,10 +25,10 @@ func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 	results := make(chan Result, 2)
 	r := launch(t, Config{Specs: []Spec{program("serf"), program("json")}, OnResult: func(r Result) { results <- r }})
 	run := func(e Event) (serf, document string) {
-		r.Dispatch(e)
+		deliver(r, e)
 		for range 2 {
 			if got := receive(t, results); !got.Done() {
-				t.Fatalf("handler %d: exit %d, %v, %s", got.Handler, got.ExitCode, got.Err, got.Stderr)
+				t.Fatalf("handler %d: exit %d, %v, %s", got.Number, got.ExitCode, got.Err, got.Stderr)
 			}
 		}
 		return read(t, filepath.Join(dir, "serf")), read(t, filepath.Join(dir, "json"))

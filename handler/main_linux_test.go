@@ -11,7 +11,7 @@ import (
 )
 
 // doomedAgent is the name under which the test binary acts as an agent that a test will kill. Its arguments
-// are the handler's program, a writable directory and the scratch root.
+// are the handler's program, a writable directory, the scratch root and the folder of the table.
 const doomedAgent = "secgossip-test-agent"
 
 // shimName is the documented process name of the shim.
@@ -38,21 +38,22 @@ func TestMain(m *testing.M) {
 		runLargeProgram()
 	}
 	if os.Args[0] == doomedAgent {
-		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3])
+		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3], os.Args[4])
 	}
 	fixture.ShareTestProgram()
 	goleak.VerifyTestMain(m)
 }
 
-func runDoomedAgent(program, writable, scratch string) {
+func runDoomedAgent(program, writable, scratch, table string) {
 	r, err := New(Config{
 		Specs:       []Spec{{Filters: []Filter{{Kind: KindUser}}, Program: program}},
 		Settings:    Settings{Writable: []string{writable}},
 		ScratchRoot: scratch,
+		Table:       TableConfig{Folder: table},
 	})
 	if err != nil {
 		panic(err)
 	}
-	r.Dispatch(Event{Kind: KindUser, Name: "x"})
+	deliver(r, Event{Kind: KindUser, Name: "x"})
 	select {}
 }

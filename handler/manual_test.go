@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/pages"
 )
 
-const manualPage = "../docs/reference/handlers.md"
+const manualPage = "../docs/reference/jobs.md"
 
 func TestManualListsTheVariables(t *testing.T) {
 	names := []string{clientVariable, agentVariable, membersVariable}
@@ -29,7 +29,7 @@ func TestManualListsTheVariables(t *testing.T) {
 		suffix, isOwn := strings.CutPrefix(name, "SECGOSSIP_")
 		return isOwn && slices.Contains(names, "SERF_"+suffix)
 	})
-	pages.Compare(t, "variables", pages.FirstColumn(t, manualPage, "## What a handler is given"), listed)
+	pages.Compare(t, "variables", pages.FirstColumn(t, manualPage, "### What a handler is given"), listed)
 }
 
 func TestManualListsTheKeysOfTheDocument(t *testing.T) {
@@ -38,5 +38,5 @@ func TestManualListsTheKeysOfTheDocument(t *testing.T) {
 		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		keys = append(keys, key)
 	}
-	pages.Compare(t, "keys of the JSON document", pages.FirstColumn(t, manualPage, "## JSON"), keys)
+	pages.Compare(t, "keys of the JSON document", pages.FirstColumn(t, manualPage, "### JSON"), keys)
 }

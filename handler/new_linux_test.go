@@ -14,7 +14,7 @@ func TestEveryProblemIsReportedAtOnce(t *testing.T) {
 	dir := folder(t)
 	loose := write(t, filepath.Join(dir, "loose.sh"), "#!/bin/sh\n", 0o777)
 	plain := write(t, filepath.Join(dir, "plain.txt"), "#!/bin/sh\n", 0o644)
-	_, err := New(Config{
+	err := checkConfig(Config{
 		Specs: []Spec{everyEvent(loose), everyEvent(filepath.Join(dir, "missing.sh")), everyEvent(plain), everyEvent(script(t, "exit 0"))},
 		Settings: Settings{
 			User: "no-such-user", Writable: []string{filepath.Join(dir, "absent"), plain + "/below"},
@@ -42,7 +42,7 @@ func TestErrorsNameAHandlerAsItsSettingsDo(t *testing.T) {
 	needConfinement(t)
 	specs := []Spec{everyEvent("/missing"), everyEvent("/missing"), everyEvent("/missing")}
 	specs[0].Name, specs[1].Name = "first", "second"
-	_, err := New(Config{Specs: specs})
+	err := checkConfig(Config{Specs: specs})
 	for _, want := range []string{`handler "first": `, `handler "second": `, `handler "*=/missing": `} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s in it", err, want)
@@ -51,12 +51,8 @@ func TestErrorsNameAHandlerAsItsSettingsDo(t *testing.T) {
 }
 
 func TestNewWithoutHandlersSkipsHostChecks(t *testing.T) {
-	r, err := New(Config{Settings: Settings{User: "no-such-user", Writable: []string{"/no/such/path"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer closeRunner(t, r)
-	if got := r.Dispatch(Event{Kind: KindUser, Name: "x"}); got != 0 {
+	r := launch(t, Config{Settings: Settings{User: "no-such-user", Writable: []string{"/no/such/path"}}})
+	if got := r.Matching(Event{Kind: KindUser, Name: "x"}); got != 0 {
 		t.Errorf("%d handlers matched, want none", got)
 	}
 	if _, err := New(Config{Settings: Settings{Timeout: -1}}); err == nil {
@@ -96,7 +92,7 @@ func TestUnusableWritablePathsAreRefused(t *testing.T) {
 		readOnly:                           "chown -R",
 		dir + "/real/\xff":                 "UTF-8",
 	} {
-		_, err := New(Config{
+		err := checkConfig(Config{
 			Specs: []Spec{everyEvent(program)}, Settings: Settings{Writable: []string{path}},
 			ScratchRoot: folder(t), Private: []string{home},
 		})
@@ -130,7 +126,7 @@ func TestWritablePathIsCheckedBeforeEveryRun(t *testing.T) {
 		if err := step.change(); err != nil {
 			t.Fatal(err)
 		}
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindQuery, Name: "x"}) // an event would wait for the repair
 		if got := receive(t, results); got.Started != step.runs {
 			t.Errorf("%s: started %v, err %v, want %v", step.name, got.Started, got.Err, step.runs)
 		}
@@ -158,7 +154,7 @@ func TestProgramIsCheckedBeforeEveryRun(t *testing.T) {
 		if err := step.change(); err != nil {
 			t.Fatal(err)
 		}
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindQuery, Name: "x"}) // an event would wait for the repair
 		got := receive(t, results)
 		if got.Started != (step.want == "") || got.Err != nil && !strings.Contains(got.Err.Error(), step.want) {
 			t.Errorf("%s: started %v, err %v, want %q", step.name, got.Started, got.Err, step.want)
@@ -176,7 +172,7 @@ func TestProgramThatTheHandlerUserCannotRunIsRefused(t *testing.T) {
 		if err := os.Chmod(program, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		_, err := New(Config{Specs: []Spec{everyEvent(program)}, ScratchRoot: folder(t)})
+		err := checkConfig(Config{Specs: []Spec{everyEvent(program)}, ScratchRoot: folder(t)})
 		if err == nil || !strings.Contains(err.Error(), "chmod a+") || !strings.Contains(err.Error(), program) {
 			t.Errorf("%s: %v, want chmod", name, err)
 		}
@@ -189,7 +185,7 @@ func TestScratchRootThatOthersCanChangeIsRefused(t *testing.T) {
 	if err := os.Chmod(root, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	_, err := New(Config{Specs: []Spec{everyEvent(script(t, "exit 0"))}, ScratchRoot: root})
+	err := checkConfig(Config{Specs: []Spec{everyEvent(script(t, "exit 0"))}, ScratchRoot: root})
 	if err == nil || !strings.Contains(err.Error(), "chmod go-w "+root) {
 		t.Errorf("got %v, want chmod", err)
 	}
@@ -207,7 +203,7 @@ func TestRelativeProgramIsResolvedAtStart(t *testing.T) {
 	spec := mustSpec(t, "user=./handler.sh")
 	r := launch(t, Config{Specs: []Spec{spec}, Settings: Settings{Timeout: time.Minute}, OnResult: func(r Result) { results <- r }})
 	t.Chdir("/")
-	r.Dispatch(Event{Kind: KindUser, Name: "x"})
+	deliver(r, Event{Kind: KindUser, Name: "x"})
 	if got := receive(t, results); got.Stdout.String() != "ran\n" || got.Program != program {
 		t.Errorf("got %q from %q, %v", got.Stdout, got.Program, got.Err)
 	}

@@ -6,20 +6,20 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 )
 
 func TestFullQueueDropsTheOldestAndCounts(t *testing.T) {
 	const most = 64
-	q := newQueue(most)
+	dropped := 0
+	q := newQueue(most, func(Event) { dropped++ })
 	overflows := 0
 	for i := range most + 10 {
 		if q.pushEvent(Event{LTime: uint64(i)}) {
 			overflows++
 		}
 	}
-	if waiting, dropped, _ := q.counts(); waiting != most || dropped != 10 {
+	if waiting, _ := q.length(); waiting != most || dropped != 10 {
 		t.Errorf("waiting %d, dropped %d, want %d and 10", waiting, dropped, most)
 	}
 	if overflows != 1 {
@@ -42,12 +42,13 @@ func TestFullQueueDropsTheOldestAndCounts(t *testing.T) {
 // The total payload size is limited even if the number of events is below its limit.
 func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 	const size, most = 100, 10
-	q := newQueue(size)
+	dropped := 0
+	q := newQueue(size, func(Event) { dropped++ })
 	q.maxBytes = most << 10
 	for i := range size {
 		q.pushEvent(Event{LTime: uint64(i), Payload: make([]byte, 1<<10)})
 	}
-	if waiting, dropped, overflowing := q.counts(); waiting != most || dropped != size-most || !overflowing || q.payloadBytes != q.maxBytes {
+	if waiting, overflowing := q.length(); waiting != most || dropped != size-most || !overflowing || q.payloadBytes != q.maxBytes {
 		t.Errorf("%d events of %d bytes wait, %d dropped; want %d and the others dropped", waiting, q.payloadBytes, dropped, most)
 	}
 	if e, ok := q.takeOldest(); !ok || e.LTime != size-most {
@@ -59,7 +60,7 @@ func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 	const most = 40
 	folder := t.TempDir()
-	q := newQueue(most)
+	q := newQueue(most, func(Event) {})
 	q.spill = &spill{folder: folder}
 	payload := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 1<<20) }
 	for i := range most + 3 {
@@ -82,7 +83,7 @@ func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 }
 
 func TestPayloadsStayInMemoryIfSpillingFails(t *testing.T) {
-	q := newQueue(40)
+	q := newQueue(40, func(Event) {})
 	q.spill = &spill{folder: filepath.Join(t.TempDir(), "absent")}
 	for i := range 20 {
 		q.pushEvent(Event{Payload: bytes.Repeat([]byte{byte(i)}, 1<<20)})
@@ -95,18 +96,18 @@ func TestPayloadsStayInMemoryIfSpillingFails(t *testing.T) {
 }
 
 func TestQueueReleasesThePayloadOfATakenEvent(t *testing.T) {
-	q := newQueue(2)
+	q := newQueue(2, func(Event) {})
 	q.pushEvent(Event{Payload: make([]byte, 1<<20)})
 	held := q.events
 	q.pop(t.Context())
-	if held[0].event.Payload != nil {
+	if held[0] != nil {
 		t.Error("a payload is kept after its event was handed out")
 	}
 }
 
 // Two goroutines may wait for events, but one token wakes only one of them.
 func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
-	q := newQueue(2)
+	q := newQueue(2, func(Event) {})
 	q.pushEvent(Event{})
 	q.pushEvent(Event{})
 	<-q.readyCh
@@ -117,7 +118,7 @@ func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
 }
 
 func TestPopReturnsNothingAfterCancellation(t *testing.T) {
-	q := newQueue(2)
+	q := newQueue(2, func(Event) {})
 	ctx, cancel := context.WithCancel(t.Context())
 	waiting := make(chan bool)
 	go func() {
@@ -134,36 +135,11 @@ func TestPopReturnsNothingAfterCancellation(t *testing.T) {
 	}
 }
 
-func TestHistoryKeepsTheLatestWithoutPayloads(t *testing.T) {
-	var h history
-	if got := h.listResults(); len(got) != 0 {
-		t.Fatalf("new history holds %d results", len(got))
-	}
-	for i := range 3*historyLength + 5 {
-		h.add(Result{ExitCode: i, Event: Event{Payload: []byte("x"), Members: []Member{{}}, SelfTags: map[string]string{"a": "b"}}})
-		if got, want := len(h.listResults()), min(i+1, historyLength); got != want {
-			t.Fatalf("after %d results: %d, want %d", i+1, got, want)
-		}
-	}
-	list := h.listResults()
-	if got, want := list[len(list)-1].ExitCode, 3*historyLength+4; got != want {
-		t.Errorf("newest is %d, want %d", got, want)
-	}
-	if !slices.IsSortedFunc(list, func(a, b Result) int { return a.ExitCode - b.ExitCode }) {
-		t.Error("results are not in order")
-	}
-	for _, r := range list {
-		if r.Event.Payload != nil || r.Event.Members != nil || r.Event.SelfTags != nil {
-			t.Fatal("a stored result still has its payload, members or tags")
-		}
-	}
-}
-
-// The Runner must not look idle while an event is between its queue and its run.
+// The Engine must not look idle while an event is between its queue and its run.
 func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
-	r := new(Runner)
-	w := &worker{queue: newQueue(2), config: Config{Logger: slog.New(slog.DiscardHandler)}}
-	w.queue.inProgress, r.handlers = &r.inProgress, []*worker{w}
+	r := new(Engine)
+	w := &worker{queue: newQueue(2, func(Event) {}), config: Config{Logger: slog.New(slog.DiscardHandler)}}
+	w.queue.inProgress, r.jobs = &r.inProgress, []*worker{w}
 	w.queue.pushEvent(Event{})
 	for step, want := range []bool{false, false, true} {
 		if got := r.isIdle(); got != want {

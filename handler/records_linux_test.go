@@ -9,7 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/runs/runlog"
+	"github.com/secgossip/secgossip/handler/internal/runlog"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/test/disktest"
 )
 
@@ -44,7 +45,7 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 			return nil
 		}
 		r := first.launch(t, config)
-		deliverRecorded(r, oneEvent)
+		deliver(r, oneEvent)
 		awaitProgram(t, dir)
 		running := first.snapshot(t)
 		write(t, dir+"/go", "", 0o644)
@@ -53,9 +54,9 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 		}
 		killed["running"] = running
 		killed["ended"] = first.snapshot(t)
-		deliverRecorded(r, oneEvent)
+		deliver(r, oneEvent)
 		killed["delivered again"] = first.snapshot(t)
-		closeRunner(t, r)
+		closeEngine(t, r)
 
 		// want is the number of runs after a restart from each step.
 		want := map[string]int{"before anything": 1, "queued": 1}
@@ -67,9 +68,9 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 				write(t, dir+"/runs", "", 0o666)
 				for range 3 { // the second and third restart must add no run
 					again := left.launch(t, reportTo(results, spec))
-					deliverRecorded(again, oneEvent)
+					deliver(again, oneEvent)
 					collectEarlierResults(t, again, results)
-					closeRunner(t, again)
+					closeEngine(t, again)
 				}
 				// Subtract the three runs for member events, which have no id and always run.
 				if got := strings.Count(read(t, dir+"/runs"), "run") - 3; got != want[step] {
@@ -84,20 +85,19 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 	d, results := newDisk(t), make(chan Result, 1)
 	config := reportTo(results, everyEvent(script(t, "exit 0")))
-	config.Patient = true
-	closeRunner(t, d.launch(t, config))
+	closeEngine(t, d.launch(t, config))
 	restore := disktest.MakeUnreadable(t, filepath.Join(d.folder, runlog.FileName))
 	r := d.launch(t, config)
-	deliverRecorded(r, oneEvent)
+	deliver(r, oneEvent)
 	waitUntil(t, "the handler cannot run", func() bool { return r.Stats()[0].Degraded != "" })
-	if got := r.History()[0]; got.Started || !errors.Is(got.Err, syscall.ELOOP) {
-		t.Errorf("got a start: %t, and %v, want no start and the cause", got.Started, got.Err)
+	if got := listFinishedRuns(r)[0].Output; got.HasStarted || !strings.Contains(got.Error, syscall.ELOOP.Error()) {
+		t.Errorf("got a start: %t, and %v, want no start and the cause", got.HasStarted, got.Error)
 	}
 	restore()
 	if got := receive(t, results); !got.Done() {
 		t.Errorf("with a working disk: got %v, want a success", got.Err)
 	}
-	d.checkStates(t, oneEvent, runlog.Done)
+	d.checkStates(t, oneEvent, outcome.Done)
 }
 
 // Two clients may choose the same id, and two handlers receive the same event.
@@ -108,10 +108,10 @@ func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
 	other := oneEvent
 	other.Principal = "bob"
 	for _, e := range []Event{oneEvent, other, oneEvent, other} {
-		deliverRecorded(r, e)
+		deliver(r, e)
 	}
-	if !r.Drain(t.Context()) || len(r.History()) != 4 {
-		t.Errorf("got %d runs, want 4", len(r.History()))
+	if !r.Drain(t.Context()) || len(listFinishedRuns(r)) != 4 {
+		t.Errorf("got %d runs, want 4", len(listFinishedRuns(r)))
 	}
 }
 
@@ -123,37 +123,37 @@ func TestEventDoesNotRunAgainAfterItsHandlerWasEdited(t *testing.T) {
 	d, results := newDisk(t), make(chan Result, 2)
 	for i, spec := range []Spec{before, otherFilter, named, otherProgram} {
 		r := d.launch(t, reportTo(results, spec))
-		deliverRecorded(r, oneEvent)
+		deliver(r, oneEvent)
 		if got := len(collectEarlierResults(t, r, results)); (got == 1) != (i == 0) {
 			t.Errorf("start %d: got %d runs, want a run only after the first start", i+1, got)
 		}
-		d.checkStates(t, oneEvent, runlog.Done)
-		closeRunner(t, r)
+		d.checkStates(t, oneEvent, outcome.Done)
+		closeEngine(t, r)
 	}
 }
 
 func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 	skipIfShort(t)
-	for stops, want := range map[int]runlog.State{1: runlog.Done, 2: runlog.Interrupted} {
+	for stops, want := range map[int]outcome.State{1: outcome.Done, 2: outcome.Interrupted} {
 		d, dir, results := newDisk(t), writableFolder(t), make(chan Result, 10)
 		spec := newGatedSpec(t, dir)
 		spec.Settings.Idempotent = true
 		for attempt := 1; attempt <= stops; attempt++ {
 			write(t, dir+"/runs", "", 0o666)
 			r := d.launch(t, reportTo(results, spec))
-			deliverRecorded(r, oneEvent)
+			deliver(r, oneEvent)
 			awaitProgram(t, dir)
-			closeRunner(t, r)
+			closeEngine(t, r)
 			if got := receive(t, results); !errors.Is(got.Err, ErrClosed) {
 				t.Fatalf("got %v, want %v", got.Err, ErrClosed)
 			}
-			if got := d.runs.NeedsEvent(oneEvent.EventID); got != (attempt == 1) {
+			if got := d.engine.NeedsEvent(oneEvent.EventID); got != (attempt == 1) {
 				t.Errorf("attempt %d needs its event: %t, want that only for the first attempt", attempt, got)
 			}
 		}
 		write(t, dir+"/go", "", 0o644)
 		r := d.launch(t, reportTo(results, spec))
-		deliverRecorded(r, oneEvent)
+		deliver(r, oneEvent)
 		if got := len(collectEarlierResults(t, r, results)); got != 2-stops {
 			t.Errorf("after %d stops: got %d runs, want %d", stops, got, 2-stops)
 		}
@@ -168,10 +168,10 @@ func TestRunningProgramNoLongerNeedsItsEvent(t *testing.T) {
 	for _, spec := range []Spec{newGatedSpec(t, dir), newActionSpec(t, KindUser, "exec sleep 600")} {
 		d, e := newDisk(t), oneEvent
 		e.Name, e.Payload = "job", nil
-		r := d.launch(t, Config{Specs: []Spec{spec}, SpillDir: t.TempDir()})
-		deliverRecorded(r, e)
-		waitUntil(t, "the event is released", func() bool { return !d.runs.NeedsEvent(e.EventID) })
-		d.checkStates(t, e, runlog.Begun)
+		r := d.launch(t, Config{Specs: []Spec{spec}})
+		deliver(r, e)
+		waitUntil(t, "the event is released", func() bool { return !d.engine.NeedsEvent(e.EventID) })
+		d.checkStates(t, e, outcome.Begun)
 	}
 }
 
@@ -184,22 +184,21 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 		spec := everyEvent(write(t, filepath.Join(folder(t), "deploy"), "\x7fELF", 0o755))
 		spec.Settings = Settings{Idempotent: isIdempotent, Writable: []string{dir}}
 		config := reportTo(results, spec)
-		config.Patient = true
 		for range 3 {
 			r := d.launch(t, config)
-			deliverRecorded(r, oneEvent)
+			deliver(r, oneEvent)
 			waitUntil(t, "the program cannot be executed", func() bool { return r.Stats()[0].Degraded != "" })
-			closeRunner(t, r)
-			if d.checkStates(t, oneEvent, runlog.Queued); !d.hasHad(runlog.Begun) {
+			closeEngine(t, r)
+			if d.checkStates(t, oneEvent, outcome.Queued); !d.hasHad(outcome.Begun) {
 				t.Error("got no start in the records, want a failed exec")
 			}
 		}
 		write(t, spec.Program, "echo $SERF_USER_EVENT >> "+dir+"/runs", 0o755)
 		for range 2 {
 			r := d.launch(t, config)
-			deliverRecorded(r, oneEvent)
+			deliver(r, oneEvent)
 			collectEarlierResults(t, r, results)
-			closeRunner(t, r)
+			closeEngine(t, r)
 		}
 		if got, want := read(t, dir+"/runs"), "deploy\n\n\n"; got != want {
 			t.Errorf("idempotent %t: got the runs %q, want %q", isIdempotent, got, want)
@@ -215,9 +214,9 @@ func TestRefusedDuplicateKeepsItsResult(t *testing.T) {
 	config.OnDrop = func(_ Event, why error) { t.Errorf("got a drop with %v, want none", why) }
 	r := d.launch(t, config)
 	for range 2 {
-		deliverRecorded(r, oneEvent)
+		deliver(r, oneEvent)
 		collectEarlierResults(t, r, results)
-		d.checkStates(t, oneEvent, runlog.Done)
+		d.checkStates(t, oneEvent, outcome.Done)
 	}
 }
 
@@ -227,7 +226,7 @@ func TestRecordsContainNoPayloadOutputOrCommand(t *testing.T) {
 	spec.Shell = true
 	e := oneEvent
 	e.Payload = []byte("planted")
-	deliverRecorded(d.launch(t, reportTo(results, spec)), e)
+	deliver(d.launch(t, reportTo(results, spec)), e)
 	result := receive(t, results)
 	content, err := os.ReadFile(filepath.Join(d.folder, runlog.FileName))
 	got := strings.TrimRight(string(content), "\x00")

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/secgossip/secgossip/handler/internal/runlog"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-func reload(t *testing.T, r *Runner, specs ...Spec) Changes {
+func reload(t *testing.T, en *Engine, specs ...Spec) Changes {
 	t.Helper()
-	changes, err := r.Reload(specs, Settings{})
+	changes, err := en.Reload(specs, Settings{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +33,7 @@ func TestReloadThatIsRefusedChangesNothing(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "/no/such/program") || !strings.Contains(err.Error(), "queue -1") {
 		t.Errorf("got %v, want both problems", err)
 	}
-	if matched := r.Dispatch(Event{Kind: KindUser, Name: "x"}); matched != 1 {
+	if matched := r.Matching(deliver(r, Event{Kind: KindUser, Name: "x"})); matched != 1 {
 		t.Errorf("%d handlers matched, want the one of before", matched)
 	}
 	if got := receive(t, results); got.Stdout.String() != "kept\n" {
@@ -46,6 +48,7 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 	waits.Name, waits.Settings.Writable = "waits", []string{dir}
 	gone, fresh := everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0"))
 	gone.Name, fresh.Name = "gone", "fresh"
+	fresh.Filters = []Filter{{KindUser, "other"}} // with a common filter, it would continue the job that is gone
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{gone, waits}, OnResult: func(r Result) {
 		if r.Program == waits.Program {
@@ -53,7 +56,7 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 		}
 	}})
 	for range 3 {
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindUser, Name: "x"})
 	}
 	waitUntil(t, "one runs", func() bool { return r.Stats()[1].Running == 1 })
 	got := reload(t, r, waits, fresh)
@@ -61,13 +64,13 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 		t.Errorf("changes (-want +got):\n%s", diff)
 	}
 	stats := r.Stats()
-	if stats[0].Title() != "waits" || stats[0].Running != 1 || stats[0].Waiting != 2 || stats[0].Handler != 0 {
+	if stats[0].Title() != "waits" || stats[0].Running != 1 || stats[0].Waiting != 2 || stats[0].Number != 0 {
 		t.Errorf("got %+v, want one running and two waiting", stats[0])
 	}
 	write(t, dir+"/go", "", 0o644)
 	for range 3 {
-		if got := receive(t, results); !got.Done() || got.Handler != 0 {
-			t.Errorf("handler %d: %v", got.Handler, got.Err)
+		if got := receive(t, results); !got.Done() || got.Number != 0 {
+			t.Errorf("handler %d: %v", got.Number, got.Err)
 		}
 	}
 	if got := reload(t, r, waits, fresh); !got.None() {
@@ -88,14 +91,14 @@ func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	before.Filters, after.Filters = []Filter{{Kind: KindUser}}, []Filter{{Kind: KindUser}}
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{before, other}, OnResult: func(r Result) { results <- r }})
-	r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 1})
+	deliver(r, Event{Kind: KindUser, Name: "x", LTime: 1})
 	waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
-	r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 2})
+	deliver(r, Event{Kind: KindUser, Name: "x", LTime: 2})
 	if got := reload(t, r, after, other); !slices.Equal(got.Changed, []string{"deploy"}) {
 		t.Errorf("changed %q", got.Changed)
 	}
 	// Run another handler, which gives the changed handler enough time to start by mistake.
-	r.Dispatch(Event{Kind: KindMemberJoin})
+	deliver(r, Event{Kind: KindMemberJoin})
 	receive(t, results)
 	if got := r.Stats()[0]; got.Waiting != 1 || got.Running != 0 {
 		t.Errorf("%d events wait and %d are run, want 1 and 0", got.Waiting, got.Running)
@@ -111,16 +114,16 @@ func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	}
 }
 
-func TestRunOfARemovedHandlerIsNotCutShort(t *testing.T) {
+func TestRunOfARemovedJobIsNotCutShort(t *testing.T) {
 	dir := writableFolder(t)
 	spec := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done; echo done"))
 	spec.Settings.Writable = []string{dir}
 	results := make(chan Result, 1)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
-	r.Dispatch(Event{Kind: KindUser, Name: "x"})
+	deliver(r, Event{Kind: KindUser, Name: "x"})
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	reload(t, r)
-	if matched := r.Dispatch(Event{Kind: KindUser, Name: "x"}); matched != 0 {
+	if matched := r.Matching(Event{Kind: KindUser, Name: "x"}); matched != 0 {
 		t.Errorf("%d handlers matched, want none", matched)
 	}
 	if err := os.WriteFile(dir+"/go", nil, 0o644); err != nil {
@@ -156,11 +159,11 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 			other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 			ended := make(chan string, 10)
 			r := launch(t, Config{Specs: append(in(first, second), other), OnResult: func(r Result) { ended <- r.Event.formatKindAndName() }})
-			r.Dispatch(Event{Kind: KindUser, Name: "first"})
+			deliver(r, Event{Kind: KindUser, Name: "first"})
 			waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 			reload(t, r, append(in(after...), other)...)
-			r.Dispatch(Event{Kind: KindUser, Name: "second"})
-			r.Dispatch(Event{Kind: KindMemberJoin}) // gives the second handler time to start by mistake
+			deliver(r, Event{Kind: KindUser, Name: "second"})
+			deliver(r, Event{Kind: KindMemberJoin}) // gives the second handler time to start by mistake
 			if got := receive(t, ended); got != string(KindMemberJoin) {
 				t.Errorf("%s did not wait", got)
 			}
@@ -182,16 +185,16 @@ func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
 	spec.Settings.Writable = []string{dir}
 	other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 	r := launch(t, Config{Specs: []Spec{other, spec}})
-	r.Dispatch(Event{Kind: KindUser, Name: "first"})
+	deliver(r, Event{Kind: KindUser, Name: "first"})
 	waitUntil(t, "it runs", func() bool { return fileExists(dir + "/first") })
 	reload(t, r, other)
 	reload(t, r, other, spec)
 	spec.Settings.Timeout = time.Minute
 	reload(t, r, other, spec)
-	r.Dispatch(Event{Kind: KindUser, Name: "second"})
+	deliver(r, Event{Kind: KindUser, Name: "second"})
 	const others = 10 // these runs give the handler time to start by mistake
 	for range others {
-		r.Dispatch(Event{Kind: KindMemberJoin})
+		deliver(r, Event{Kind: KindMemberJoin})
 	}
 	waitUntil(t, "the other handler has run", func() bool { return r.Stats()[0].Runs == others })
 	if fileExists(dir + "/second") {
@@ -208,13 +211,13 @@ func TestRunsKeepTheirHandlerWhenNumbersChange(t *testing.T) {
 	results := make(chan Result, 2)
 	r := launch(t, Config{Specs: []Spec{on("gone"), on("kept")}, OnResult: func(r Result) { results <- r }})
 	for _, name := range []string{"gone", "kept"} {
-		r.Dispatch(Event{Kind: KindUser, Name: name})
+		deliver(r, Event{Kind: KindUser, Name: name})
 		receive(t, results)
 	}
 	reload(t, r, on("kept"), on("new"))
-	history := r.History()
-	if got := []int{history[0].Handler, history[1].Handler}; !slices.Equal(got, []int{RemovedHandler, 0}) {
-		t.Errorf("got handlers %d, want %d", got, []int{RemovedHandler, 0})
+	history := listFinishedRuns(r)
+	if got := []int{history[0].Number, history[1].Number}; !slices.Equal(got, []int{RemovedJob, 0}) {
+		t.Errorf("got handlers %d, want %d", got, []int{RemovedJob, 0})
 	}
 }
 
@@ -226,7 +229,7 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	spec.Settings.Writable, spec.Settings.Queue = []string{dir}, 2
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
-	dispatch := func() { r.Dispatch(Event{Kind: KindUser, Name: "deploy"}) }
+	dispatch := func() { deliver(r, Event{Kind: KindUser, Name: "deploy"}) }
 	dispatch()
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	for range 3 {
@@ -237,21 +240,21 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	if got := reload(t, r, spec); !slices.Equal(got.Changed, []string{"user:deploy=echo second"}) || len(got.Added)+len(got.Removed) > 0 {
 		t.Errorf("got %+v, want one that was changed", got)
 	}
-	if got := r.Stats()[0]; got.Waiting != 2 || got.Dropped != 1 || !got.Last.Equal(former.Last) || !got.LastDropped.Equal(former.LastDropped) {
+	if got := r.Stats()[0]; got.Waiting != 2 || got.Dropped != 1 || !got.Last.Equal(former.Last) {
 		t.Errorf("got %+v after %+v", got, former)
 	}
 	write(t, dir+"/go", "", 0o644)
 	for _, want := range []string{"", "second\n", "second\n"} {
-		if got := receive(t, results); got.Stdout.String() != want || got.Handler != 0 {
-			t.Errorf("handler %d printed %q, want %q", got.Handler, got.Stdout, want)
+		if got := receive(t, results); got.Stdout.String() != want || got.Number != 0 {
+			t.Errorf("handler %d printed %q, want %q", got.Number, got.Stdout, want)
 		}
 	}
 	if got := r.Stats()[0]; got.Runs != 3 || got.Failures != 1 {
 		t.Errorf("%d runs and %d failures, want 3 and 1", got.Runs, got.Failures)
 	}
-	for _, run := range r.History() {
-		if run.Handler != 0 {
-			t.Errorf("a run belongs to handler %d", run.Handler)
+	for _, run := range listFinishedRuns(r) {
+		if run.Number != 0 {
+			t.Errorf("a run belongs to handler %d", run.Number)
 		}
 	}
 	// Decreasing counters would look like a restart of the agent, and monitoring would count the failures
@@ -287,22 +290,19 @@ func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 		{"user=/a user=/b", "user=/c user=/a", []int{1, 0}},
 		{"user=/a user=/a", "user=/a", []int{0}},
 		{"user:x=/a", "user:x,user:y=/a", []int{0}},
-		{"user=/a query=/b", "query=/a user=/b", []int{1, 0}},
+		{"user=/a query=/b", "query=/a user=/b", []int{0, 1}},
 		{"user=/a", "query=/b", []int{-1}},
 		{"deploy@user=/a", "deploy@query=/b", []int{0}},
 		{"deploy@user=/a", "user=/a", []int{0}},
 		{"deploy@user=/a", "other@user=/a", []int{0}},
-		{"deploy@user=/a", "other@user=/b user=/b", []int{-1, -1}},
+		{"deploy@user=/a", "other@user=/b user=/b", []int{0, -1}},
 	} {
-		var before []*worker
-		specs := parse(test.before)
-		for i, title := range titles(specs) {
-			before = append(before, &worker{title: title, spec: specs[i]})
-		}
-		var got []int
-		now := parse(test.now)
-		for _, old := range findPredecessors(before, now, titles(now)) {
-			got = append(got, slices.Index(before, old))
+		before, now := mapSlice(parse(test.before), Spec.identify), mapSlice(parse(test.now), Spec.identify)
+		got := slices.Repeat([]int{-1}, len(now))
+		for predecessor, successor := range runlog.FindSuccessors(before, now) {
+			if successor >= 0 {
+				got[successor] = predecessor
+			}
 		}
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%q after %q: got %d, want %d", test.now, test.before, got, test.want)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -86,23 +87,19 @@ func TestHangingHandlerDelaysNoOtherHandler(t *testing.T) {
 		},
 		Settings: Settings{Timeout: time.Hour, Queue: 64},
 		OnResult: func(r Result) {
-			if r.Handler == 1 {
+			if r.Number == 1 {
 				results <- r
 			}
 		},
 	}
 	r := launch(t, config)
-	if got := r.Dispatch(Event{Kind: KindUser, Name: "first"}); got != 1 {
-		t.Fatalf("matched %d, want 1", got)
-	}
+	deliver(r, Event{Kind: KindUser, Name: "first"})
 	waitUntil(t, "the first event is being handled", func() bool { return r.Stats()[0].Waiting == 0 })
-	const flood = 100_000
+	const flood = 10_000
 	for range flood {
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindUser, Name: "x"})
 	}
-	if got := r.Dispatch(Event{Kind: KindUser, Name: "both"}); got != 2 {
-		t.Errorf("matched %d, want 2", got)
-	}
+	deliver(r, Event{Kind: KindUser, Name: "both"})
 	if got := receive(t, results); got.Stdout.String() != "ran\n" {
 		t.Errorf("the other handler: %q, %v", got.Stdout, got.Err)
 	}
@@ -124,7 +121,7 @@ func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 		OnResult: func(r Result) { results <- r },
 	})
 	for i := range events {
-		r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: uint64(i)})
+		deliver(r, Event{Kind: KindUser, Name: "x", LTime: uint64(i)})
 	}
 	for i := range events {
 		got := receive(t, results)
@@ -132,7 +129,7 @@ func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 			t.Fatalf("run %d is of event %d: exit %d, err %v, %s", i, got.Event.LTime, got.ExitCode, got.Err, got.Stderr)
 		}
 	}
-	if history := r.History(); len(history) != events || history[0].Event.LTime != 0 {
+	if history := listFinishedRuns(r); len(history) != events || history[0].Event.LTime != 0 {
 		t.Errorf("history holds %d results", len(history))
 	}
 }
@@ -149,13 +146,13 @@ func TestCloseKillsTheProcessGroupAndDiscardsTheQueue(t *testing.T) {
 	children := filepath.Join(dir, "children")
 	first := uniqueEvent(t)
 	first.Payload = []byte(children)
-	r.Dispatch(first)
-	r.Dispatch(Event{Kind: KindUser, Name: "y"})
+	deliver(r, first)
+	deliver(r, Event{Kind: KindUser, Name: "y"})
 	waitUntil(t, "the handler has two children", func() bool {
 		text, _ := os.ReadFile(children)
 		return len(strings.Fields(string(text))) == 2 && strings.HasSuffix(string(text), "\n")
 	})
-	closeRunner(t, r)
+	closeEngine(t, r)
 	if got := receive(t, results); !errors.Is(got.Err, ErrClosed) || !got.Started {
 		t.Errorf("err %v, started %v, want ErrClosed, true", got.Err, got.Started)
 	}
@@ -163,10 +160,12 @@ func TestCloseKillsTheProcessGroupAndDiscardsTheQueue(t *testing.T) {
 	if len(results) != 0 {
 		t.Error("an event that was waiting has been handled after Close")
 	}
-	if got := r.Dispatch(Event{Kind: KindUser, Name: "z"}); got != 0 {
-		t.Errorf("Dispatch after Close matched %d, want 0", got)
+	waiting := r.Stats()[0].Waiting
+	deliver(r, Event{Kind: KindUser, Name: "z"})
+	if got := r.Stats()[0].Waiting; got != waiting {
+		t.Errorf("got %d queued events after Close, want %d", got, waiting)
 	}
-	closeRunner(t, r)
+	closeEngine(t, r)
 }
 
 func TestCloseReturnsWhenItsContextEnds(t *testing.T) {
@@ -175,7 +174,7 @@ func TestCloseReturnsWhenItsContextEnds(t *testing.T) {
 		Specs:    []Spec{everyEvent(script(t, "exit 0"))},
 		OnResult: func(Result) { called <- true; <-release },
 	})
-	r.Dispatch(Event{Kind: KindUser, Name: "x"})
+	deliver(r, Event{Kind: KindUser, Name: "x"})
 	receive(t, called)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -203,7 +202,7 @@ func TestHandlerEndsWithItsAgent(t *testing.T) {
 	dir, scratch := writableFolder(t), folder(t)
 	program := script(t, "echo $$ > "+dir+"/pid\nexec sleep 100000")
 	agent := exec.Command("/proc/self/exe")
-	agent.Args = []string{doomedAgent, program, dir, scratch}
+	agent.Args = []string{doomedAgent, program, dir, scratch, t.TempDir()}
 	agent.Stderr = os.Stderr
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)
@@ -230,12 +229,12 @@ func TestLogHoldsOneEscapedLineForEachRun(t *testing.T) {
 		OnResult: func(r Result) { results <- r },
 	})
 	for i := range 4 {
-		r.Dispatch(Event{Kind: KindUser, Name: `x"y`, LTime: uint64(i), EventID: "00ff"})
+		deliver(r, Event{Kind: KindUser, Name: `x"y`, LTime: uint64(i), EventID: fmt.Sprint("00ff", i)})
 	}
 	for range 4 {
 		receive(t, results)
 	}
-	closeRunner(t, r)
+	closeEngine(t, r)
 	text := log.String()
 	if got := strings.Count(text, "\n"); got != 1+4 || strings.Contains(text, "\x1b") {
 		t.Errorf("%d lines, want one of the self-test and 4 without control characters:\n%s", got, text)

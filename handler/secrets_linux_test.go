@@ -19,7 +19,7 @@ func TestErrorsOmitTheCommandLine(t *testing.T) {
 		"filter":          {Filters: []Filter{{Kind: KindUser, Name: "-"}}, Program: "true hunter2"},
 		"client":          {Filters: []Filter{{Kind: kindAny}}, Program: "true hunter2", Settings: Settings{Client: missing}},
 	} {
-		_, err := New(Config{Specs: []Spec{spec}, ScratchRoot: folder(t)})
+		err := checkConfig(Config{Specs: []Spec{spec}, ScratchRoot: folder(t)})
 		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), `=..."`) {
 			t.Errorf("%s: got %v, want an error with ... in place of the command line", name, err)
 		}

@@ -83,7 +83,7 @@ func TestProgramOfACommandLineIsChecked(t *testing.T) {
 		if err := os.Chmod(program, step.mode); err != nil {
 			t.Fatal(err)
 		}
-		r.Dispatch(Event{Kind: KindUser, Name: "x"})
+		deliver(r, Event{Kind: KindQuery, Name: "x"}) // an event would wait for the repair
 		got := receive(t, results)
 		if got.Started != (step.want == "") || got.Err != nil && !strings.Contains(got.Err.Error(), step.want) {
 			t.Errorf("mode %o: started %v, %v, want %q", step.mode, got.Started, got.Err, step.want)
@@ -92,7 +92,7 @@ func TestProgramOfACommandLineIsChecked(t *testing.T) {
 	for line, want := range map[string]string{
 		program + " x": "chmod go-w", "/no/such/program x": "no such file", "./handler.sh x": "use an absolute path",
 	} {
-		_, err := New(Config{Specs: []Spec{everyEvent(line)}, ScratchRoot: folder(t)})
+		err := checkConfig(Config{Specs: []Spec{everyEvent(line)}, ScratchRoot: folder(t)})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", line, err, want)
 		}
@@ -130,7 +130,7 @@ func TestRunReadsTheCurrentMembers(t *testing.T) {
 			OnResult: func(r Result) { results <- r },
 		})
 		for _, now = range []string{"one", "one and two"} {
-			r.Dispatch(Event{Kind: KindUser, Name: "x"})
+			deliver(r, Event{Kind: KindUser, Name: "x"})
 			if got := receive(t, results); got.Stdout.String() != now {
 				t.Errorf("%s: the run has read %q, %v, %s, want %q", form, got.Stdout, got.Err, got.Stderr, now)
 			}
@@ -172,7 +172,7 @@ func TestHandlerWithAClientFindsItsHome(t *testing.T) {
 	for client, want := range map[string]string{
 		secret + "/client": "the agent's private files", filepath.Dir(secret): "the agent's private files", own + "/client": "pki issue client", "/nowhere": "no such file",
 	} {
-		_, err := New(Config{Specs: []Spec{everyEvent("true")}, Settings: Settings{Client: client}, Private: []string{secret}, ScratchRoot: folder(t)})
+		err := checkConfig(Config{Specs: []Spec{everyEvent("true")}, Settings: Settings{Client: client}, Private: []string{secret}, ScratchRoot: folder(t)})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("client %s: %v, want %q", client, err, want)
 		}

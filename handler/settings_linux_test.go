@@ -53,7 +53,7 @@ func TestPrivateFileCannotBeMadeReadable(t *testing.T) {
 	for _, path := range []string{key, private, filepath.Join(private, "absent")} {
 		spec := everyEvent(script(t, "exit 0"))
 		spec.Settings.Readable = []string{path}
-		if _, err := New(Config{Specs: []Spec{spec}, Private: []string{private}, ScratchRoot: folder(t)}); err == nil {
+		if err := checkConfig(Config{Specs: []Spec{spec}, Private: []string{private}, ScratchRoot: folder(t)}); err == nil {
 			t.Errorf("%s was made readable", path)
 		}
 	}
@@ -71,7 +71,7 @@ until [ $(ls %[1]s | wc -l) -ge %d ]; do sleep 0.01; done`, dir, atOnce))
 	results := make(chan Result, atOnce)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
 	for i := range atOnce {
-		r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: uint64(i)})
+		deliver(r, Event{Kind: KindUser, Name: "x", LTime: uint64(i)})
 	}
 	for range atOnce {
 		if got := receive(t, results); !got.Done() {

@@ -22,37 +22,35 @@ func signerLine(key [32]byte) string {
 	return string(ssh.MarshalAuthorizedKey(public))
 }
 
-// protectedRunner is a Runner with one handler, which lists listedKey.
-type protectedRunner struct {
-	*Runner
+// protectedEngine is an Engine with one handler, which lists listedKey.
+type protectedEngine struct {
+	*Engine
 	spec     Spec
 	results  chan Result
 	refusals chan Event
 }
 
-func launchProtected(t *testing.T, program string, settings Settings) protectedRunner {
-	p := protectedRunner{spec: valueHandler(program), results: make(chan Result, 9), refusals: make(chan Event, 9)}
+func launchProtected(t *testing.T, program string, settings Settings) protectedEngine {
+	p := protectedEngine{spec: valueHandler(program), results: make(chan Result, 9), refusals: make(chan Event, 9)}
 	settings.Signers = filepath.Join(folder(t), "signers")
 	p.spec.Settings = settings
 	p.writeSigners(t, signerLine(listedKey), 0o644)
-	p.Runner = launch(t, Config{
-		Specs: []Spec{p.spec}, Patient: true,
+	p.Engine = launch(t, Config{
+		Specs:    []Spec{p.spec},
 		OnResult: func(r Result) { p.results <- r }, OnRefusal: func(e Event, _ error) { p.refusals <- e },
 	})
 	return p
 }
 
-func (p protectedRunner) writeSigners(t *testing.T, text string, mode os.FileMode) {
+func (p protectedEngine) writeSigners(t *testing.T, text string, mode os.FileMode) {
 	path := p.spec.Settings.Signers
 	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chmod(path, mode)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (p protectedRunner) hasWarning(declared *problem.Declaration) bool {
-	return slices.ContainsFunc(p.Stats()[0].Warnings, func(err error) bool {
-		return problem.New(err, "").Code == declared.Code
-	})
+func (p protectedEngine) hasWarning(declared *problem.Declaration) bool {
+	return len(listProblems(p.Engine, declared)) > 0
 }
 
 func signedBy(key [32]byte, e Event) *Event {
@@ -63,10 +61,10 @@ func signedBy(key [32]byte, e Event) *Event {
 // Threat K29: the attacker's client has the name of a listed client.
 func TestUnlistedKeyNeitherRunsNorCancels(t *testing.T) {
 	p := launchProtected(t, script(t, "exec sleep 60"), Settings{Cancel: true})
-	p.Dispatch(*signedBy(listedKey, deployEvent("v1", 1)))
+	deliver(p.Engine, *signedBy(listedKey, deployEvent("v1", 1)))
 	waitUntil(t, "the listed key runs", func() bool { return p.Stats()[0].Running == 1 })
-	run := p.handlers[0].active.listRuns()[0]
-	p.Dispatch(*signedBy(otherKey, deployEvent("evil", 2)))
+	run := p.jobs[0].active.listRuns()[0]
+	deliver(p.Engine, *signedBy(otherKey, deployEvent("evil", 2)))
 	if len(p.refusals) != 1 || run.ctx.Err() != nil || p.Stats()[0].Waiting > 0 {
 		t.Fatalf("got %d refusals, the run's error %v and %+v; want only a refusal", len(p.refusals), run.ctx.Err(), p.Stats())
 	}
@@ -84,7 +82,7 @@ func TestValueRunsOnlyWithTheRequestOfAListedKey(t *testing.T) {
 		p.SetValues([]Event{*value})
 		waitUntil(t, "it is refused", func() bool { return len(p.refusals) > 0 })
 		<-p.refusals
-		if got := p.handlers[0].values.Progress("deploy").CurrentValue; got.ID != "" {
+		if got := p.jobs[0].values.Progress("deploy").CurrentValue; got.ID != "" {
 			t.Fatalf("%s: the tracker has %+v, want nothing", text, got)
 		}
 	}
@@ -103,8 +101,8 @@ func TestRemovedKeyEndsItsWaitingRuns(t *testing.T) {
 	dir := writableFolder(t)
 	p := launchProtected(t, script(t, "cd "+dir+"; touch begun; until [ -e end ]; do sleep 0.02; done"),
 		Settings{Writable: []string{dir}})
-	p.Dispatch(*signedBy(listedKey, deployEvent("v1", 1)))
-	p.Dispatch(*signedBy(listedKey, deployEvent("v2", 2)))
+	deliver(p.Engine, *signedBy(listedKey, deployEvent("v1", 1)))
+	deliver(p.Engine, *signedBy(listedKey, deployEvent("v2", 2)))
 	waitUntil(t, "the first run begins", func() bool { return fileExists(dir + "/begun") })
 	p.writeSigners(t, signerLine(otherKey), 0o644)
 	if err := os.WriteFile(dir+"/end", nil, 0o644); err != nil {
@@ -112,7 +110,7 @@ func TestRemovedKeyEndsItsWaitingRuns(t *testing.T) {
 	}
 	waitUntil(t, "both events end", func() bool { return len(p.results)+len(p.refusals) == 2 })
 	if len(p.refusals) != 1 || !p.hasWarning(problem.SignerRefused) {
-		t.Errorf("got %d refusals and %v, want one refusal with its warning", len(p.refusals), p.Stats()[0].Warnings)
+		t.Errorf("got %d refusals and %v, want one refusal with its warning", len(p.refusals), p.Problems(nil))
 	}
 }
 
@@ -123,8 +121,8 @@ func TestUnusableSignersAllowNoRun(t *testing.T) {
 		line + strings.Repeat("\n", maxSignersSize): 0o644,
 	} {
 		p.writeSigners(t, text, mode)
-		reload(t, p.Runner, p.spec)
-		p.Dispatch(*signedBy(listedKey, deployEvent("v1", 1)))
+		reload(t, p.Engine, p.spec)
+		deliver(p.Engine, *signedBy(listedKey, deployEvent("v1", 1)))
 		if len(p.refusals) != 1 || !p.hasWarning(problem.SignersUnusable) {
 			t.Fatalf("%.99q with mode %o: got %d refusals, want one and a warning", text, mode, len(p.refusals))
 		}
@@ -140,7 +138,7 @@ func TestHandlerThatCanBypassSignersIsNamed(t *testing.T) {
 	} {
 		other := everyEvent(program)
 		other.Settings = settings
-		reload(t, p.Runner, p.spec, other)
+		reload(t, p.Engine, p.spec, other)
 		if got := p.hasWarning(problem.SignersBypassed); got != (i < 2) {
 			t.Errorf("%+v: got a warning: %t, want %t", settings, got, !got)
 		}

@@ -10,7 +10,7 @@ import (
 // have outlived an agent without a record.
 
 // stopActionsLocked ends the selected runs of all actions.
-func (r *Runner) stopActionsLocked(req StopRequest, workers []*worker, stopped *StoppedJobs) {
+func (en *Engine) stopActionsLocked(req StopRequest, workers []*worker, stopped *StoppedJobs) {
 	var all []*sharedAction
 	for _, w := range workers {
 		for _, name := range slices.Sorted(maps.Keys(w.actions)) {
@@ -20,10 +20,10 @@ func (r *Runner) stopActionsLocked(req StopRequest, workers []*worker, stopped *
 		}
 	}
 	for _, shared := range all {
-		isNamed, isSigner := r.selectsActionLocked(req, shared.Name)
+		isNamed, isSigner := en.selectsActionLocked(req, shared.Name)
 		hasRun := func(other *sharedAction) bool { return other.Name == shared.Name && other.hasRun() }
 		if isNamed && req.EventID == "" && !slices.ContainsFunc(all, hasRun) && shared.IsRunning() {
-			r.followStrayRun(shared, stopped)
+			en.followStrayRun(shared, stopped)
 		}
 		shared.stopRuns(req, stopped, func(by *actionRequests) (isSelected bool, refusal string) {
 			e := by.run.event
@@ -44,8 +44,8 @@ func (r *Runner) stopActionsLocked(req StopRequest, workers []*worker, stopped *
 
 // selectsActionLocked reports whether a request has the name of an action or of its event. isSigner is false if the
 // action has signers, and they exclude the client.
-func (r *Runner) selectsActionLocked(req StopRequest, name string) (isNamed, isSigner bool) {
-	for _, w := range r.handlers {
+func (en *Engine) selectsActionLocked(req StopRequest, name string) (isNamed, isSigner bool) {
+	for _, w := range en.jobs {
 		if w.spec.AgentActions.Direct == name && w.spec.isSelectedByName(req.Name) {
 			return true, w.isSignerOf(req)
 		}
@@ -55,13 +55,13 @@ func (r *Runner) selectsActionLocked(req StopRequest, name string) (isNamed, isS
 
 // checkActionStops returns an error if a stored stop of an action covers the event of a handler that requests it.
 func (w *worker) checkActionStops(name string, e Event) error {
-	if w.config.Runs == nil || !e.isEventOrValue() {
+	if !e.isEventOrValue() {
 		return nil
 	}
-	w.runner.mu.RLock()
-	defer w.runner.mu.RUnlock()
-	for _, stop := range w.config.Runs.ListStops(e.LTime) {
-		isNamed, isSigner := w.runner.selectsActionLocked(stop, name)
+	w.engine.mu.RLock()
+	defer w.engine.mu.RUnlock()
+	for _, stop := range w.engine.table.ListStops(e.LTime) {
+		isNamed, isSigner := w.engine.selectsActionLocked(stop, name)
 		isForAction := isNamed && (stop.EventID == "" || stop.EventID == e.EventID)
 		if isForAction && findRefusal(stop, e, isSigner && w.isSignerOf(stop)) == "" {
 			return newStopError(stop.Client)
@@ -71,13 +71,13 @@ func (w *worker) checkActionStops(name string, e Event) error {
 }
 
 // followStrayRun adopts a run that a handler of the previous agent has requested, so that a stop can end it.
-func (r *Runner) followStrayRun(shared *sharedAction, stopped *StoppedJobs) {
+func (en *Engine) followStrayRun(shared *sharedAction, stopped *StoppedJobs) {
 	if !shared.CanEndDetached() {
-		stopped.addOldService(shared)
+		stopped.addStrayRun(shared)
 		return
 	}
 	run := shared.adoptRun(&actionRequests{run: new(activeRun)})
-	r.followers.Go(func() { shared.awaitAdoptedRun(r.ctx, run, shared.Action) })
+	en.followers.Go(func() { shared.awaitAdoptedRun(en.ctx, run, shared.Action) })
 }
 
 func (a *sharedAction) hasRun() bool {

@@ -6,14 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 // awaitStop sends a stop, and returns the final states of its runs.
-func awaitStop(t *testing.T, r *Runner, req StopRequest) []outcome.JobRun {
+func awaitStop(t *testing.T, en *Engine, req StopRequest) []Run {
 	t.Helper()
-	stopped := r.Stop(req)
+	stopped := en.Stop(req)
 	waitUntil(t, "the stopped runs have ended", stopped.HaveEnded)
 	if err := stopped.Sync(); err != nil {
 		t.Fatal(err)
@@ -24,12 +22,12 @@ func awaitStop(t *testing.T, r *Runner, req StopRequest) []outcome.JobRun {
 func TestOnlyASecondCommandKillsAnAction(t *testing.T) {
 	begun, cleaning := filepath.Join(t.TempDir(), "begun"), filepath.Join(t.TempDir(), "cleaning")
 	line := fmt.Sprintf("trap 'touch %s; sleep 600' TERM; touch %s; sleep 600 & wait", cleaning, begun)
-	r := newDisk(t).launch(t, Config{Specs: []Spec{newActionSpec(t, KindUser, line)}, SpillDir: t.TempDir()})
-	deliverRecorded(r, *signedBy(listedKey, Event{Kind: KindUser, Name: "job", EventID: "0a"}))
+	r := newDisk(t).launch(t, Config{Specs: []Spec{newActionSpec(t, KindUser, line)}})
+	deliver(r, *signedBy(listedKey, Event{Kind: KindUser, Name: "job", EventID: "0a"}))
 	waitUntil(t, "the action runs", func() bool { return fileExists(begun) })
 	r.Stop(newStopRequest("job", listedKey, 10))
 	waitUntil(t, "the action cleans up", func() bool { return fileExists(cleaning) })
-	run := r.handlers[0].actions["job"].activeRun
+	run := r.jobs[0].actions["job"].activeRun
 	for name, req := range map[string]StopRequest{
 		"resent stop":    newStopRequest("job", listedKey, 10),
 		"another client": newStopRequest("job", otherKey, 11),
@@ -43,11 +41,11 @@ func TestOnlyASecondCommandKillsAnAction(t *testing.T) {
 }
 
 // requestAction does for a run of the first handler what `secgossip action job` does.
-func requestAction(t *testing.T, r *Runner, e Event) *actionRun {
-	w := r.handlers[0]
+func requestAction(t *testing.T, en *Engine, e Event) *actionRun {
+	w := en.jobs[0]
 	active := w.active.addRun(t.Context(), e, nil, time.Now())
 	defer w.active.removeRun(active) // as after the handler's timeout
-	run, err := w.actions["job"].requestRun(r, w.newActionRequests(active), time.Hour, nil)
+	run, err := w.actions["job"].requestRun(en, w.newActionRequests(active), time.Hour, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,13 +58,13 @@ func TestStopEndsAnActionThatAHandlerHasRequested(t *testing.T) {
 		begun, spec := filepath.Join(t.TempDir(), "begun"), everyEvent(script(t, "exit 0"))
 		spec.Filters = []Filter{{KindUser, "deploy"}}
 		spec.Settings.Actions = map[string]string{"job": "touch " + begun + "; sleep 600"}
-		r := newDisk(t).launch(t, Config{Specs: []Spec{spec}, SpillDir: t.TempDir()})
+		r := newDisk(t).launch(t, Config{Specs: []Spec{spec}})
 		e, now := *signedBy(listedKey, oneEvent), uint64(time.Now().UnixMilli())
 		requestAction(t, r, e)
 		waitUntil(t, "the action runs", func() bool { return fileExists(begun) })
 		expectStop(t, awaitStop(t, r, newStopRequest(name, otherKey, now)), "begun: "+refusalOtherClient)
 		expectStop(t, awaitStop(t, r, newStopRequest(name, listedKey, now)), "stopped: stopped by bob")
-		if err := r.handlers[0].checkActionStops("job", e); errors.Is(err, errCancelled) != (name == "job") {
+		if err := r.jobs[0].checkActionStops("job", e); errors.Is(err, errCancelled) != (name == "job") {
 			t.Errorf("after a stop of %s: got %v for a further request of that event", name, err)
 		}
 	}
@@ -75,18 +73,18 @@ func TestStopEndsAnActionThatAHandlerHasRequested(t *testing.T) {
 func TestStoppedValueWaitsForTheNextValue(t *testing.T) {
 	results, d := make(chan Result, 10), newDisk(t)
 	config := reportTo(results, valueHandler(script(t, hangingDeploy)))
-	config.Specs[0].Settings.Timeout, config.ValuesFile = time.Hour, filepath.Join(t.TempDir(), "values")
+	config.Specs[0].Settings.Timeout = time.Hour
 	r, hanging := d.launch(t, config), *signedBy(listedKey, deployValue("hang", 1))
 	r.SetValues([]Event{hanging})
 	awaitActiveOutput(t, r, "hang")
 	expectStop(t, awaitStop(t, r, newStopRequest("deploy", otherKey, 2)), "begun: "+refusalOtherClient)
 	expectStop(t, awaitStop(t, r, newStopRequest("deploy", listedKey, 2)), "stopped: stopped by bob")
 	receive(t, results)
-	closeRunner(t, r)
+	closeEngine(t, r)
 	r = d.launch(t, config)
 	r.retryValues(Changes{})
 	deliver(r, hanging)
-	if got := r.ValueProgress(hanging); got.Refusal != "stopped by bob" || r.handlers[0].values.Progress("deploy").IsBusy {
+	if got := r.ValueProgress(hanging); got.Refusal != "stopped by bob" || r.jobs[0].values.Progress("deploy").IsBusy {
 		t.Errorf("after a restart: got %+v, expected a stopped value", got)
 	}
 	r.SetValues([]Event{deployValue("good", 3)})
@@ -97,5 +95,5 @@ func TestStoppedValueWaitsForTheNextValue(t *testing.T) {
 
 func TestStopAcceptsTheLabelOfAHandlerWithoutAName(t *testing.T) {
 	r := launchGated(t, "")
-	expectStop(t, awaitStop(t, r, newStopRequest(r.handlers[0].spec.label(), listedKey, 1<<62)), bothStopped)
+	expectStop(t, awaitStop(t, r, newStopRequest(r.jobs[0].spec.Label(), listedKey, 1<<62)), bothStopped)
 }

@@ -3,6 +3,7 @@ package rpcauth
 import (
 	"bytes"
 	"crypto/ed25519"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -131,11 +132,14 @@ func TestQueriesAboutAJobNeedItsGrant(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	for grant, allowed := range map[Grant][]string{
-		"event:dump": {JobsQuery, StopQuery, DismissQuery}, "admin": {JobsQuery, StopQuery, DismissQuery},
-		"monitor": {JobsQuery}, "event:deploy": nil, "query:*": nil,
+		"event:dump": {ReportQuery, StopQuery, DismissQuery}, "admin": {ReportQuery, StopQuery, DismissQuery},
+		"monitor": {ReportQuery}, "event:deploy": nil, "query:*": nil,
 	} {
-		for _, name := range []string{JobsQuery, StopQuery, DismissQuery} {
+		for _, name := range []string{ReportQuery, StopQuery, DismissQuery} {
 			for _, payload := range []string{"dump " + strings.Repeat("0", 32), "user:dump,member-join=/bin/dump"} {
+				if job, _, _ := strings.Cut(payload, " "); name == ReportQuery {
+					payload = fmt.Sprintf("\x22%c%s\x30\x01", len(job), job) // a RunQuestion with name and runs
+				}
 				raw := c.query(t, "ci", c.token(t, "ci", grant), func(r *QueryRequest) {
 					r.Name, r.Payload = name, []byte(payload)
 				})

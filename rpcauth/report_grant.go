@@ -33,7 +33,7 @@ func requireQuestionGrant(token *Token, question []byte) error {
 		if number == questionNameField && kind == protowire.BytesType {
 			_, _, tagSize := protowire.ConsumeTag(question)
 			name, _ := protowire.ConsumeString(question[tagSize:]) // ConsumeField has checked the length
-			if err := token.RequireValueRead(name); err != nil {
+			if err := token.RequireValueRead(findGrantedName(name)); err != nil {
 				return err
 			}
 		}

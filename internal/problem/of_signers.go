@@ -10,7 +10,7 @@ var (
 			OnOther("secgossip pki signer")),
 	})
 	SignerRefused = declare(Declaration{
-		Code: "signer-refused", Severity: Warning, Kind: Security,
+		Code: "signer-refused", Severity: Warning, Kind: Security, Key: "refused {1}",
 		Text:  "{1}: {2}",
 		Cause: "the client's public key is not in the signers file, or an attacker created that client",
 		Fix: Do("review the requests with {}. If the client is yours, run {} on its machine and add that key. "+

@@ -21,7 +21,7 @@ type account struct {
 	canSignal bool
 }
 
-// nobodyUID is the uid of defaultUser in most distributions. It applies in an image without /etc/passwd.
+// nobodyUID is the uid of DefaultUser in most distributions. It applies in an image without /etc/passwd.
 const nobodyUID = 65534
 
 // chooseAccount selects the user for the programs of an agent with these ids.
@@ -33,7 +33,7 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}
 	if name == "" {
-		name = defaultUser
+		name = DefaultUser
 	}
 	uid, gid, err := lookupUser(name)
 	switch {
@@ -45,7 +45,7 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	case euid != 0:
 		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}
-	defaultUID, _, err := lookupUser(defaultUser)
+	defaultUID, _, err := lookupUser(DefaultUser)
 	canSignal := err == nil && uid != defaultUID
 	return account{name: name, uid: uid, gid: gid, isOtherUser: true, canSignal: canSignal}, refuseRoot(name, uid, gid)
 }
@@ -82,13 +82,13 @@ func lookupUser(name string) (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// uidWithoutAccount returns the uid for a name whose lookup failed with err. It accepts defaultUser and
+// uidWithoutAccount returns the uid for a name whose lookup failed with err. It accepts DefaultUser and
 // numbers below 2^31. The caller also uses the result as the gid.
 func uidWithoutAccount(name string, err error) (uid int, ok bool) {
 	if !accounts.IsUnknown(err) {
 		return 0, false
 	}
-	if name == defaultUser {
+	if name == DefaultUser {
 		return nobodyUID, true
 	}
 	number, err := strconv.ParseUint(name, 10, 31)

@@ -54,7 +54,7 @@ func TestNumbersNeedNoAccounts(t *testing.T) {
 }
 
 func TestRootAgentRunsHandlersAsNobody(t *testing.T) {
-	nobody, err := user.Lookup(defaultUser)
+	nobody, err := user.Lookup(DefaultUser)
 	if err != nil {
 		missing.Skipf(t, "there is no user nobody")
 	}
@@ -67,7 +67,7 @@ func TestRootAgentRunsHandlersAsNobody(t *testing.T) {
 }
 
 func TestOrdinaryAgentCannotChooseAnotherUser(t *testing.T) {
-	nobody, err := user.Lookup(defaultUser)
+	nobody, err := user.Lookup(DefaultUser)
 	if err != nil {
 		missing.Skipf(t, "there is no user nobody")
 	}

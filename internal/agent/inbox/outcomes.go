@@ -10,7 +10,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/runs/question"
-	"github.com/secgossip/secgossip/internal/runs/runlog"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -90,7 +89,7 @@ func (in *Inbox) readReport(q secgossip.Query) (*secgossipv1.RunReport, error) {
 	}
 	for i, event := range report.GetEvents() {
 		if isAccepted[i] && !event.GetHasRecord() {
-			queued := &secgossipv1.JobState{State: string(runlog.Queued)}
+			queued := &secgossipv1.JobState{State: string(outcome.Queued)}
 			report.Events[i] = &secgossipv1.EventState{HasRecord: true, Jobs: []*secgossipv1.JobState{queued}}
 		}
 	}

@@ -64,3 +64,29 @@ func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 func (e *Error) isValid() bool {
 	return e == nil || len(e.Fix) <= MaxList && areTextsWithinSize(MaxText, e.Code, e.Text, e.Fix.Labeled())
 }
+
+// Problem is a lasting problem that the runner has found and worded.
+type Problem struct {
+	Code, Key, What, Cause string
+	Severity               problem.Severity
+	Fix                    problem.Fix
+}
+
+// NewProblem converts p for the link. A path in its texts may contain invalid UTF-8, which would end the link.
+func NewProblem(p problem.Problem) Problem {
+	truncate := func(text string) string { return TruncateText(text, MaxText) }
+	return Problem{
+		Code: p.Code, Key: truncate(problem.KeyOf(p)), What: truncate(p.What), Cause: truncate(p.Cause),
+		Severity: p.Severity, Fix: problem.FixOf(&p).Map(truncate),
+	}
+}
+
+// Restore returns the problem that was passed to NewProblem.
+func (p Problem) Restore() problem.Problem {
+	restored := problem.Problem{
+		Code: p.Code, Kind: problem.DeclarationOf(p.Code).Kind, Severity: p.Severity, What: p.What, Cause: p.Cause,
+	}
+	problem.SetKey(&restored, p.Key)
+	problem.SetFix(&restored, p.Fix)
+	return restored
+}

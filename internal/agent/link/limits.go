@@ -31,8 +31,6 @@ const (
 	MaxHandlers = 1024
 	// MaxRuns is the maximum number of listed runs. It equals the history length of package handler.
 	MaxRuns = 64
-	// MaxFailures is the maximum number of failures of a job, as in package handler.
-	MaxFailures = 16
 	// DefaultRuns is the number of listed runs if a client specifies no limit.
 	DefaultRuns = 20
 	// MaxValueRequests is the maximum length of Values.Requests. Keepers accept half as many values.

@@ -37,7 +37,7 @@ type StateRequest struct {
 
 // ProgressRequest asks for the progress and the past runs of a name, for a client of the host socket.
 type ProgressRequest struct {
-	returns[*secgossipv1.ValueProgress]
+	returns[*secgossipv1.RunReport]
 	Name   string
 	Latest LatestEvent
 }

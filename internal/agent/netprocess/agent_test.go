@@ -179,8 +179,8 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 		t.Errorf("got %+v", answer)
 	}
 	for _, h := range answer.Handlers {
-		if len(h.Record.GetLayers()) == 0 {
-			t.Errorf("handler %d is confined by nothing", h.Record.GetNumber())
+		if len(h.GetLayers()) == 0 {
+			t.Errorf("handler %d is confined by nothing", h.GetNumber())
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 // maxLatestEvents is the maximum number of names in latestEvents.
@@ -24,7 +24,7 @@ func (l *latestEvents) note(name string, ltime uint64, payload []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, isKnown := l.byName[name]
-	if !reconcile.IsText(payload) || reconcile.IsPlausiblyNewer(known.LTime, ltime, time.Now()) {
+	if !outcome.IsText(payload) || outcome.IsPlausiblyNewer(known.LTime, ltime, time.Now()) {
 		return
 	}
 	if l.byName == nil {

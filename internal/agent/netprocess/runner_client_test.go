@@ -36,23 +36,23 @@ func TestRecentStatusReadsFilesRarelyHoweverOftenItIsCalled(t *testing.T) {
 		defer r.link.Close()
 		defer runner.Close()
 		var changedKeys []string
-		var late []link.LateRun
+		var problems []link.Problem
 		go r.link.Serve()
 		go runner.Serve(link.OnCall(nil, func(_ context.Context, request *link.StatusRequest) (link.Report, error) {
 			if request.Scope != link.ScopeAll {
-				return link.Report{LateRuns: late}, nil
+				return link.Report{Problems: problems}, nil
 			}
 			readme := link.UnusedFile{Record: new(secgossipv1.UnusedFile), MayBeIntended: true}
-			return link.Report{LateRuns: late, Restart: changedKeys, UnusedFiles: []link.UnusedFile{readme}}, nil
+			return link.Report{Problems: problems, Restart: changedKeys, UnusedFiles: []link.UnusedFile{readme}}, nil
 		}))
-		expect := func(when string, wantKeys, wantLate int) {
+		expect := func(when string, wantKeys, wantProblems int) {
 			t.Helper()
-			if got := r.recentStatus(); len(got.Restart) != wantKeys || len(got.LateRuns) != wantLate {
-				t.Errorf("%s: got %+v, want %d changed keys and %d late runs", when, got, wantKeys, wantLate)
+			if got := r.recentStatus(); len(got.Restart) != wantKeys || len(got.Problems) != wantProblems {
+				t.Errorf("%s: got %+v, want %d changed keys and %d problems", when, got, wantKeys, wantProblems)
 			}
 		}
 		expect("at first", 0, 0)
-		changedKeys, late = []string{"bind"}, []link.LateRun{{Name: "deploy"}}
+		changedKeys, problems = []string{"bind"}, []link.Problem{{What: "deploy failed"}}
 		expect("right after a change", 0, 1)
 		time.Sleep(warningCheckInterval + time.Second)
 		expect("while only a harmless file is unused", 0, 1)

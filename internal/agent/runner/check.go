@@ -1,14 +1,12 @@
 package runner
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
@@ -29,19 +27,9 @@ func Check(home homedir.Home, chosen settings.Settings, programs []settings.Fold
 		Specs: specs, Settings: chosen.HandlerDefaults,
 		Private: r.privatePaths(chosen), AgentHome: string(home),
 	}
-	handlers, err := handler.New(config)
-	problems = append(problems, addMissingProgramHint(err))
+	warnings, err = handler.CheckConfig(config)
 	_, askedErr := r.newProviders(chosen.Providers(), chosen, false)
-	problems = append(problems, addMissingProgramHint(askedErr))
-	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
-	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
-	defer cancel()
-	if err == nil {
-		for _, status := range handlers.Stats() {
-			warnings = append(warnings, status.Warnings...)
-		}
-		problems = append(problems, handlers.Close(ctx))
-	}
+	problems = append(problems, addMissingProgramHint(err), addMissingProgramHint(askedErr))
 	return warnings, errors.Join(problems...)
 }
 

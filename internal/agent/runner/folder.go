@@ -114,7 +114,7 @@ func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry)
 	defer func() { r.folder.failure.Store(&err) }()
 	chosen := r.adoptFolder(files)
 	// A new program waits for a reload if the files already have its entry, which may name signers.
-	isConfigured, running := r.inspectSettings().Settings.FindConfiguredHandlers(), r.handlers.Stats()
+	isConfigured, running := r.inspectSettings().Settings.FindConfiguredHandlers(), r.engine.Stats()
 	chosen.Handlers = slices.DeleteFunc(chosen.Handlers, func(spec handler.Spec) bool {
 		return spec.LacksEntry && isConfigured[spec.Name] &&
 			!slices.ContainsFunc(running, func(s handler.Stats) bool { return s.Spec.Name == spec.Name })
@@ -122,7 +122,7 @@ func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry)
 	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {
 		return err
 	}
-	changes, err := r.handlers.Update(chosen.Handlers, chosen.HandlerDefaults)
+	changes, err := r.engine.Update(chosen.Handlers, chosen.HandlerDefaults)
 	if err != nil {
 		return err
 	}

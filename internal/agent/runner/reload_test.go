@@ -45,7 +45,7 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 		if _, err := callRunner(t, h, new(link.ReloadRequest)); err == nil || !strings.Contains(err.Error(), ErrUnchanged.Error()) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q and %q", err, ErrUnchanged, want)
 		}
-		if got := len(h.runner.handlers.Stats()); got != 0 {
+		if got := len(h.runner.engine.Stats()); got != 0 {
 			t.Errorf("there are %d handlers, want none", got)
 		}
 	}
@@ -63,7 +63,7 @@ func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
 	if len(changes.Added) != 1 || strings.Join(changes.Settings, " ") != "tag" || strings.Join(changes.Restart, " ") != "rpc-addr" {
 		t.Errorf("got %+v, want a new handler, a changed tag and a restart for rpc-addr", changes)
 	}
-	if got := len(h.runner.handlers.Stats()); got != 1 {
+	if got := len(h.runner.engine.Stats()); got != 1 {
 		t.Errorf("there are %d handlers, want 1", got)
 	}
 	if _, leave := h.runner.leavesOnSignal(syscall.SIGTERM); !leave {

@@ -40,7 +40,7 @@ func (s *flushScene) issueClient(grant rpcauth.Grant) *homedir.Client {
 
 // runFailingDeploy runs an event of the operator with the payload "secret". Its job prints "hello" and fails.
 func (s *flushScene) runFailingDeploy(showsOutput bool) outcome.ID {
-	_, err := s.handlers.Update([]handler.Spec{{
+	_, err := s.engine.Update([]handler.Spec{{
 		Name: "app", Program: "echo hello; exit 3", Shell: true, Settings: handler.Settings{ShowOutput: showsOutput},
 		Filters: []handler.Filter{{Kind: handler.KindUser, Name: "deploy"}},
 	}}, handler.Settings{})
@@ -50,16 +50,9 @@ func (s *flushScene) runFailingDeploy(showsOutput bool) outcome.ID {
 		Cluster: operator.Trust.Cluster(), Name: "deploy", Payload: []byte("secret"), Nodes: []string{"web-1"},
 	}
 	raw := must(s.t)(rpcauth.SignEvent(operator.Key, token, req, time.Now()))
-	text, err := rpcauth.EventID(raw)
-	check(s.t, err)
-	id, _ := parseEventID(text)
+	id := idOf(s.t, raw)
 	check(s.t, s.runEvent(&link.SignedEvent{Raw: raw}))
-	for deadline := time.Now().Add(time.Minute); verdictOf(s.Runner, id) != verdict.Failed || len(s.handlers.LatestRuns("deploy")) == 0; {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("got %v, expected a failed run", stateOf(s.Runner, id))
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	awaitStep(s.t, "the failed run", func() bool { return verdictOf(s.Runner, id) == verdict.Failed })
 	return id
 }
 

@@ -16,11 +16,11 @@ import (
 // This file describes the jobs of a name, for values and for rollouts.
 
 // reportProgress answers link.ProgressRequest.
-func (r *Runner) reportProgress(_ context.Context, m *link.ProgressRequest) (*secgossipv1.ValueProgress, error) {
-	progress := r.describeValue(m.Name, m.Latest)
-	addUnusedFiles(progress, r.listUnusedFiles())
-	progress.History = r.encodeHistory(m.Name)
-	return progress, nil
+func (r *Runner) reportProgress(_ context.Context, m *link.ProgressRequest) (*secgossipv1.RunReport, error) {
+	report := &secgossipv1.RunReport{Name: m.Name, Value: r.describeValue(m.Name, m.Latest)}
+	addUnusedFiles(report.Value, r.listUnusedFiles())
+	addRuns(report, r.engine.Runs(handler.RunFilter{Name: m.Name}), reader{})
+	return report, nil
 }
 
 // describeValue returns the state of the handlers for a name.
@@ -33,7 +33,7 @@ func (r *Runner) describeValue(name string, latest link.LatestEvent) *secgossipv
 		}
 	}
 	var specs []handler.Spec
-	for _, s := range r.handlers.Stats() {
+	for _, s := range r.engine.Stats() {
 		specs = append(specs, s.Spec)
 	}
 	progress.Rollout = collectRolloutFacts(name, specs, latest)
@@ -46,7 +46,7 @@ func (r *Runner) describeValue(name string, latest link.LatestEvent) *secgossipv
 
 // collectRolloutFacts describes the handlers of a name.
 func collectRolloutFacts(name string, specs []handler.Spec, latest link.LatestEvent) *secgossipv1.RolloutFacts {
-	facts := &secgossipv1.RolloutFacts{SkipsOlderEvents: new(true), HasEventHandler: new(false)}
+	facts := &secgossipv1.RolloutFacts{HasEventHandler: new(false)}
 	for _, spec := range specs {
 		matchesEvent := spec.Matches(handler.Event{Kind: handler.KindUser, Name: name})
 		matchesValue := spec.Matches(handler.Event{Kind: handler.KindValue, Name: name})
@@ -83,8 +83,7 @@ func findSimilarName(name string, specs []handler.Spec) string {
 
 // hasNoNotes reports whether the latest runs for a value have ended without notes and without a failure.
 func (r *Runner) hasNoNotes(value *secgossipv1.ValueProgress) bool {
-	runs := selectRequestedRuns(r.handlers.LatestRuns(value.GetName()), nil)
-	return !slices.ContainsFunc(runs, func(run handler.RunState) bool {
-		return run.Event.EventID == value.GetId() && (run.IsIncomplete || run.IsActive || !run.Done())
+	return !slices.ContainsFunc(r.listLatestOutputs(value.GetName(), false), func(run handler.Run) bool {
+		return run.Event.EventID() == value.GetId() && (run.Output.IsIncomplete || !run.Output.IsDone())
 	})
 }

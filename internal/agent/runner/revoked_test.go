@@ -20,7 +20,7 @@ import (
 func TestQueuedEventRunsUnlessItsClientWasRevoked(t *testing.T) {
 	c, now := newCluster(t, "demo"), today
 	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return now })
-	verified, err := j.verifyEvent(c.event(t, c.root, "alice", "event:deploy", nil, today), nil, nil)
+	verified, err := j.verifyEvent(c.event(t, c.root, "alice", "event:deploy", nil, today), nil, withTags(nil))
 	check(t, err)
 	queued := (&Runner{publicIdentity: new(homedir.PublicIdentity)}).toHandlerEvent(verified)
 	token := verified.Token
@@ -88,4 +88,11 @@ func TestIssuerThatArrivesWhileTheClockIsBehindIsKept(t *testing.T) {
 	if _, isValidLater := trust.SignerKey(cose.KeyIDOf(issuerKey), issuedAt); isValidNow || !isValidLater {
 		t.Errorf("valid now: %t, after the correction: %t; want only the second", isValidNow, isValidLater)
 	}
+}
+
+// evictClients makes r refuse the events of each client.
+func evictClients(r *Runner) {
+	r.publicIdentity.Trust.SetRevoked(func(kind pki.Kind, _ pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
+		return kind == pki.KindClient
+	})
 }

@@ -54,9 +54,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	check(t, err)
 	t.Cleanup(func() { check(t, r.Close()) })
 	member := handler.Member{Name: "web-2"}
-	if n := r.handlers.Dispatch(handler.Event{Kind: handler.KindMemberJoin, Members: []handler.Member{member}}); n != 1 {
-		t.Fatalf("%d handlers matched, want 1", n)
-	}
+	r.engine.Dispatch(handler.Event{Kind: handler.KindMemberJoin, Members: []handler.Member{member}})
 	return r, gate, log
 }
 
@@ -84,7 +82,7 @@ func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 		if err := r.superviseNetwork(l, gate, nil); (err == nil) != (what == "well") {
 			t.Errorf("%s: %v", what, err)
 		}
-		if got := r.handlers.Stats()[0].Runs; got != 1 {
+		if got := r.engine.Stats()[0].Runs; got != 1 {
 			t.Errorf("%s: %d runs are over, want one", what, got)
 		}
 		_, _ = network.Close(), l.Close()
@@ -129,7 +127,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGHUP
 	r.drainHandlers(gate.Log(), signals)
-	if got := r.handlers.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
+	if got := r.engine.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
 		t.Errorf("%d runs are over, %d of them failed; want one that did its work", got.Runs, got.Failures)
 	}
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"connectrpc.com/connect/v2"
 
@@ -16,7 +17,7 @@ type Runner interface {
 	// Status returns the status of the runner. After an error, it returns the previous status with the error.
 	Status() (*link.Report, error)
 	ListRuns(*link.RunsRequest) ([]*secgossipv1.Run, error)
-	ValueProgress(name string) (*secgossipv1.ValueProgress, error)
+	ValueProgress(name string) (*secgossipv1.RunReport, error)
 	Reload(context.Context) (*secgossipv1.ReloadResponse, error)
 	Invite(ctx context.Context, invitation []byte) error
 	Invitations() []link.Invitation
@@ -34,10 +35,7 @@ func (s *service) ListHandlers(
 	if err != nil {
 		return nil, runnerUnavailableError(err)
 	}
-	out := &secgossipv1.ListHandlersResponse{Restart: answer.Restart}
-	for _, h := range answer.Handlers {
-		out.Handlers = append(out.Handlers, h.Record)
-	}
+	out := &secgossipv1.ListHandlersResponse{Handlers: answer.Handlers, Restart: answer.Restart}
 	for _, file := range answer.UnusedFiles {
 		if !file.MayBeIntended {
 			out.UnusedFiles = append(out.UnusedFiles, file.Record)
@@ -52,16 +50,16 @@ func runnerUnavailableError(err error) error {
 }
 
 // listJobs returns the jobs of this host. It omits programs and command lines, because they may contain secrets.
-func listJobs(handlers []link.Handler) *secgossipv1.JobList {
+func listJobs(handlers []*secgossipv1.Handler) *secgossipv1.JobList {
 	list := new(secgossipv1.JobList)
 	for _, h := range handlers {
 		job := &secgossipv1.Job{
-			Filters: h.Record.GetFilters(), User: h.Record.GetUser(),
-			Action: h.Record.GetAction(), Argument: h.Record.GetArgument(),
+			Filters: h.GetFilters(), User: h.GetUser(),
+			Action: h.GetAction(), Argument: h.GetArgument(),
 		}
 		// The record of a handler without a name has the spec as its name, and the spec contains the command line.
-		if h.Record.GetName() != h.Spec {
-			job.Name = h.Record.GetName()
+		if !strings.Contains(h.GetName(), "=") {
+			job.Name = h.GetName()
 		}
 		list.Jobs = append(list.Jobs, job)
 	}

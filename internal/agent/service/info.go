@@ -9,7 +9,6 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/agent/link"
 )
 
 // GetInfo returns the agent's statistics, grouped into sections as in `serf info`.
@@ -42,8 +41,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	sections["agent"]["rpc_addr"] = s.RPCAddr
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
-	for _, reported := range status.Handlers {
-		h := reported.Record
+	for _, h := range status.Handlers {
 		for _, layer := range h.GetLayers() {
 			sections["sandbox"][fmt.Sprintf("%d %s", h.GetNumber(), layer.GetName())] = fmt.Sprintf("enforced: %t (%s)", layer.GetEnforced(), layer.GetDetail())
 			if !layer.GetEnforced() {
@@ -58,21 +56,16 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 }
 
 // describeHandlers returns the section event_handlers.
-func describeHandlers(handlers []link.Handler) map[string]string {
+func describeHandlers(handlers []*secgossipv1.Handler) map[string]string {
 	section := make(map[string]string)
-	for _, reported := range handlers {
-		h := reported.Record
-		key := fmt.Sprintf("%d %s", h.GetNumber(), HideCommandInSpec(reported.Spec))
+	for _, h := range handlers {
+		// Only the grant monitor may show a command line.
+		spec := strings.Join(h.GetFilters(), ",") + "=" + handler.HideCommandLine(h.GetProgram())
+		key := fmt.Sprintf("%d %s", h.GetNumber(), spec)
 		section[key] = fmt.Sprintf("%d runs, %d failures, %d waiting, %d dropped%s",
 			h.GetRuns(), h.GetFailures(), h.GetWaiting(), h.GetDropped(), degradedText(h))
 	}
 	return section
-}
-
-// HideCommandInSpec returns the spec of a handler without its command line, which only the grant monitor may show.
-func HideCommandInSpec(spec string) string {
-	filters, program, _ := strings.Cut(spec, "=")
-	return filters + "=" + handler.HideCommandLine(program)
 }
 
 // degradedText returns the suffix for the info line of a degraded handler, or "" for a healthy handler.

@@ -53,7 +53,10 @@ func TestRunsForAnotherHostOmitCommandLines(t *testing.T) {
 
 // Threat L15: an auditor may call GetInfo.
 func TestInfoOmitsCommandLines(t *testing.T) {
-	section := describeHandlers([]link.Handler{{Spec: "user:a=TOKEN=hunter2 /srv/deploy"}, {Spec: "user:b=/srv/deploy"}})
+	section := describeHandlers([]*secgossipv1.Handler{
+		{Filters: []string{"user:a"}, Program: "TOKEN=hunter2 /srv/deploy"},
+		{Filters: []string{"user:b"}, Program: "/srv/deploy"},
+	})
 	got := slices.Sorted(maps.Keys(section))
 	if expected := []string{"0 user:a=...", "0 user:b=/srv/deploy"}; !slices.Equal(got, expected) {
 		t.Errorf("got the handlers %q, expected %q", got, expected)

@@ -18,6 +18,7 @@ import (
 func TestReportForAnotherQuestionIsRefused(t *testing.T) {
 	oneEvent, value := []*secgossipv1.EventState{{HasRecord: true}}, new(secgossipv1.ValueProgress)
 	forEvent, forValue := Report{IDs: []outcome.ID{{1}}}, Report{Name: "deploy", NeedsProgress: true}
+	runs := slices.Repeat([]*secgossipv1.JobState{{}}, outcome.MaxListedRuns+1)
 	for name, c := range map[string]struct {
 		asked   Report
 		report  *secgossipv1.RunReport
@@ -29,6 +30,8 @@ func TestReportForAnotherQuestionIsRefused(t *testing.T) {
 		"two events":       {forEvent, &secgossipv1.RunReport{Events: slices.Repeat(oneEvent, 2)}, false},
 		"another name":     {forValue, &secgossipv1.RunReport{Name: "other", Value: value}, false},
 		"without progress": {forValue, &secgossipv1.RunReport{Name: "deploy"}, false},
+		"most runs":        {Report{}, &secgossipv1.RunReport{Runs: runs[1:]}, true},
+		"too many runs":    {Report{}, &secgossipv1.RunReport{Runs: runs}, false},
 	} {
 		payload, _ := proto.Marshal(c.report)
 		if _, err := c.asked.ParseAnswer(payload); (err == nil) != c.isValid {
@@ -43,6 +46,8 @@ func TestMalformedQuestionIsRefused(t *testing.T) {
 		"at most 16 ids":    {Events: slices.Repeat([][]byte{make([]byte, 16)}, 17)},
 		"is 0 bytes long":   {Progress: true},
 		"must begin with a": {Name: "*"},
+		"name of one job":   {Runs: true},
+		`"user:a=/x"`:       {Name: "user:a=/x", Runs: true, Output: true},
 	} {
 		payload, _ := proto.Marshal(asked)
 		if _, err := ParseReport(payload); err == nil || !strings.Contains(err.Error(), expected) {
@@ -56,14 +61,14 @@ func TestHostReadsEachQuestionAsItWasAsked(t *testing.T) {
 	for range 500 {
 		sent := Report{
 			IDs: make([]outcome.ID, random.IntN(outcome.MaxEvents+1)), Name: fmt.Sprint("job-", random.Int()),
-			ValueNumber: random.Uint64(), NeedsOutput: random.IntN(2) == 0, NeedsHistory: random.IntN(2) == 0,
+			ValueNumber: random.Uint64(), NeedsOutput: random.IntN(2) == 0, NeedsRuns: random.IntN(2) == 0,
 		}
 		run := NewRun("a", random.Uint32(), time.UnixMicro(random.Int64()))
 		sent.Offsets = []*secgossipv1.OutputOffset{{Run: run.Hash() + 1}, {Run: run.Hash(), Stderr: random.Uint64()}}
 		got, err := ParseReport(sent.Request().Payload)
 		if err != nil || len(got.GetEvents()) != len(sent.IDs) || got.GetName() != sent.Name ||
 			got.GetValueNumber() != sent.ValueNumber || got.GetOutput() != sent.NeedsOutput ||
-			got.GetHistory() != sent.NeedsHistory || !proto.Equal(run.FindOffset(got.GetOffsets()), sent.Offsets[1]) {
+			got.GetRuns() != sent.NeedsRuns || !proto.Equal(run.FindOffset(got.GetOffsets()), sent.Offsets[1]) {
 			t.Fatalf("got %v (%v), expected %+v", got, err, sent)
 		}
 	}
@@ -79,7 +84,8 @@ func FuzzQuestionHasOnlyValidIDsAndNames(f *testing.F) {
 				t.Errorf("got the id %x, expected 16 bytes", id)
 			}
 		}
-		if err := rpcauth.CheckEventName(asked.GetName()); asked.GetName() != "" && err != nil {
+		mayNameJob := asked.GetRuns() && !asked.GetOutput() && !asked.GetProgress()
+		if err := rpcauth.CheckEventName(asked.GetName()); asked.GetName() != "" && !mayNameJob && err != nil {
 			t.Errorf("got the name %q, expected a valid name: %v", asked.GetName(), err)
 		}
 	})

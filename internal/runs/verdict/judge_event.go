@@ -5,30 +5,31 @@ import (
 	"slices"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
-// jobVerdicts holds the verdict for each runlog.State. Its reason applies if the host has sent none.
-var jobVerdicts = map[string]Host{
-	"queued":      OfState(Running),
-	"requeued":    OfState(Running),
-	"begun":       OfState(Running),
-	"done":        OfState(Done),
-	"failed":      OfState(Failed),
-	"stopped":     OfState(Stopped),
-	"interrupted": OfState(Interrupted),
-	"unchecked":   OfState(Unchecked),
-	"expired":     OfState(Expired),
-	"removed":     OfState(Removed),
-	"dropped":     OfState(Skipped),
-	"stalled":     OfState(Skipped).withReason("the agent was down or stuck for too long"),
+// jobVerdicts holds the verdict for each outcome.State. Its reason applies if the host has sent none.
+var jobVerdicts = map[outcome.State]Host{
+	outcome.Queued:      OfState(Running),
+	outcome.Requeued:    OfState(Running),
+	outcome.Begun:       OfState(Running),
+	outcome.Done:        OfState(Done),
+	outcome.Failed:      OfState(Failed),
+	outcome.Stopped:     OfState(Stopped),
+	outcome.Interrupted: OfState(Interrupted),
+	outcome.Unchecked:   OfState(Unchecked),
+	outcome.Expired:     OfState(Expired),
+	outcome.Removed:     OfState(Removed),
+	outcome.Dropped:     OfState(Skipped),
+	outcome.Stalled:     OfState(Skipped).withReason("the agent was down or stuck for too long"),
 }
 
-// refusalVerdicts is like jobVerdicts, for each runlog.Refusal.
-var refusalVerdicts = map[string]Host{
-	"signer":  OfState(Unlisted),
-	"payload": OfState(HasPayload),
-	"hosts":   OfState(TooWide),
-	"queue":   OfState(Skipped).withReason("its queue was full"),
+// refusalVerdicts is like jobVerdicts, for each outcome.Refusal.
+var refusalVerdicts = map[outcome.Refusal]Host{
+	outcome.RefusedSigner:  OfState(Unlisted),
+	outcome.RefusedPayload: OfState(HasPayload),
+	outcome.RefusedHosts:   OfState(TooWide),
+	outcome.RefusedQueue:   OfState(Skipped).withReason("its queue was full"),
 }
 
 // byUrgency lists the states of jobs. If a host has several jobs, the earliest of their states decides.
@@ -47,7 +48,7 @@ func OfEvent(event *secgossipv1.EventState, isNamed bool) Host {
 	}
 	var jobs []Host
 	for _, job := range event.GetJobs() {
-		jobs = append(jobs, ofJob(job))
+		jobs = append(jobs, OfJob(job))
 	}
 	slices.SortStableFunc(jobs, func(a, b Host) int {
 		return cmp.Compare(slices.Index(byUrgency, a.State), slices.Index(byUrgency, b.State))
@@ -64,12 +65,12 @@ func OfEvent(event *secgossipv1.EventState, isNamed bool) Host {
 	return jobs[0]
 }
 
-// ofJob judges the record of one job.
-func ofJob(job *secgossipv1.JobState) Host {
-	host, isKnown := jobVerdicts[job.GetState()]
+// OfJob judges the record of one job.
+func OfJob(job *secgossipv1.JobState) Host {
+	host, isKnown := jobVerdicts[outcome.State(job.GetState())]
 	switch {
 	case !isKnown: // also a state of a later release
-		return OfState(RecordLost)
+		return OfState(RecordLost).withReason(job.GetReason())
 	case host.State == Running && job.GetBlocked():
 		host = OfState(Blocked)
 	case host.State == Running, host.State == Done:
@@ -77,7 +78,7 @@ func ofJob(job *secgossipv1.JobState) Host {
 	case host.State == Stopped && !job.GetHasRun():
 		host = OfState(Skipped).withReason("a client removed it from the queue")
 	case host.State == Skipped:
-		host = cmp.Or(refusalVerdicts[job.GetRefusal()], host)
+		host = cmp.Or(refusalVerdicts[outcome.Refusal(job.GetRefusal())], host)
 	}
 	return host.withReason(job.GetReason())
 }
@@ -107,7 +108,7 @@ func CountJobs(event *secgossipv1.EventState) (c Counts) {
 		return c
 	}
 	for _, job := range event.GetJobs() {
-		switch ofJob(job).State {
+		switch OfJob(job).State {
 		case Running, Blocked:
 			c.Waiting++
 		case Done, RecordLost, Unchecked:

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/runs/runlog"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
 // recordWith returns the record of an event whose jobs have these states.
@@ -49,19 +49,19 @@ func TestCommandsKeepTheirWordsAndExitCodesForAnEvent(t *testing.T) {
 }
 
 func TestEachStateAndRefusalOfARecordHasAVerdict(t *testing.T) {
-	for _, state := range []runlog.State{
-		runlog.Queued, runlog.Requeued, runlog.Begun, runlog.Done, runlog.Failed, runlog.Stopped, runlog.Interrupted,
-		runlog.Dropped, runlog.Removed, runlog.Expired, runlog.Stalled, runlog.Unchecked,
+	for _, state := range []outcome.State{
+		outcome.Queued, outcome.Requeued, outcome.Begun, outcome.Done, outcome.Failed, outcome.Stopped, outcome.Interrupted,
+		outcome.Dropped, outcome.Removed, outcome.Expired, outcome.Stalled, outcome.Unchecked,
 	} {
-		if got := ofJob(&secgossipv1.JobState{State: string(state)}).State; !slices.Contains(byUrgency, got) || got == RecordLost {
+		if got := OfJob(&secgossipv1.JobState{State: string(state)}).State; !slices.Contains(byUrgency, got) || got == RecordLost {
 			t.Errorf("%s: got the state %d, expected a known state with an urgency", state, got)
 		}
 	}
-	for refusal, expected := range map[runlog.Refusal]State{
-		runlog.RefusedSigner: Unlisted, runlog.RefusedPayload: HasPayload, runlog.RefusedHosts: TooWide,
-		runlog.RefusedQueue: Skipped,
+	for refusal, expected := range map[outcome.Refusal]State{
+		outcome.RefusedSigner: Unlisted, outcome.RefusedPayload: HasPayload, outcome.RefusedHosts: TooWide,
+		outcome.RefusedQueue: Skipped,
 	} {
-		if got := ofJob(&secgossipv1.JobState{State: "dropped", Refusal: string(refusal)}).State; got != expected {
+		if got := OfJob(&secgossipv1.JobState{State: "dropped", Refusal: string(refusal)}).State; got != expected {
 			t.Errorf("%s: got the state %d, expected %d", refusal, got, expected)
 		}
 	}

@@ -72,10 +72,12 @@ func ReadJobRuns(ctx context.Context, s *session.Session, job, host string) (ui.
 
 // ReadJobs implements ui.Page.Jobs.
 func ReadJobs(ctx context.Context, s *session.Session) (ui.JobList, error) {
-	all, note, err := askForRuns(ctx, s, question.Jobs{Name: outcome.LatestJobs})
+	all, note, err := askForRuns(ctx, s, question.Jobs{Name: outcome.AllJobs, IsLatest: true})
 	runsByJob := make(map[string][]cluster.JobRun)
-	for _, job := range all.Jobs {
-		runsByJob[job] = nil
+	for _, jobs := range all.Jobs {
+		for _, job := range jobs {
+			runsByJob[job.GetJob()] = nil
+		}
 	}
 	for _, run := range all.Runs {
 		runsByJob[run.Job] = append(runsByJob[run.Job], run)

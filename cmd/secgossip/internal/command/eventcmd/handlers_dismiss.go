@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -12,7 +13,9 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/session"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/term"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/question"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 func newDismissCmd(e *cli.Env) *cobra.Command {
@@ -40,7 +43,7 @@ func dismissWarnings(ctx context.Context, e *cli.Env, s *session.Session, q ques
 		if len(hosts) > 0 {
 			fmt.Fprintf(w, "Dismissed the warnings about %s on %s.\n",
 				describeSelection(q.JobSelector), term.JoinHosts(hosts))
-		} else if len(all.Runs) == 0 && all.HasJob && len(all.MissingNodes) == 0 {
+		} else if len(all.Runs)+len(all.ValueWarnings) == 0 && all.HasJob && len(all.MissingNodes) == 0 {
 			fmt.Fprintf(w, "Found no failed or missed event to dismiss for %s.\n", describeSelection(q.JobSelector))
 		}
 	})
@@ -50,5 +53,22 @@ func dismissWarnings(ctx context.Context, e *cli.Env, s *session.Session, q ques
 	if err := refusedRunsError(all, "some warnings were not dismissed"); err != nil {
 		return err
 	}
-	return incompleteJobRunsError(q.Name, all, nil)
+	if err := incompleteJobRunsError(q.Name, all, nil); err != nil {
+		return err
+	}
+	return remainingValueError(all.ValueWarnings)
+}
+
+// remainingValueError returns an error if a value still causes a warning. hostsByValue has the hosts that warn.
+func remainingValueError(hostsByValue map[string][]string) error {
+	for _, name := range slices.Sorted(maps.Keys(hostsByValue)) {
+		if rpcauth.CheckEventName(name) != nil { // a host must not put other words into the hint
+			continue
+		}
+		return problem.New(fmt.Errorf("the warning about the value %s stays on %s, because the value is not applied there",
+			name, term.JoinHosts(hostsByValue[name])),
+			"to apply a working value, run {}. If the hosts no longer need the value, run {}",
+			problem.Here("secgossip set {1} VALUE", name), problem.Here("secgossip unset {1}", name))
+	}
+	return nil
 }

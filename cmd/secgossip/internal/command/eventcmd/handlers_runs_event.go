@@ -67,8 +67,7 @@ func showRunsOfEvent(ctx context.Context, e *cli.Env, s *session.Session, req *s
 		if len(view.Runs)+len(view.Running) == 0 {
 			warnOfNoRuns(e)
 		} else if len(withoutRecord) > 0 {
-			e.Warn("no run with this ID is available on {}. A restarted agent keeps only unresolved failures. "+
-				"To see where a value has run, run {}",
+			e.Warn("found no run with this ID on {}. To see where a value has run, run {}",
 				term.JoinHosts(withoutRecord), problem.Here("secgossip get --history NAME"))
 		}
 	})
