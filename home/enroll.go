@@ -55,10 +55,10 @@ func enrollHome(ctx context.Context, home homedir.Home, text, node string) (*enr
 	switch {
 	case invitation.IsShared:
 		if name, err = pki.ParseName(node); err != nil {
-			return nil, errors.Join(errors.New("an invitation for several hosts needs a node name"), err)
+			return nil, errors.Join(errors.New("an invitation for several hosts needs a host name"), err)
 		}
 	case node != "":
-		return nil, errors.New("this invitation already contains a name: pass no node name")
+		return nil, errors.New("this invitation already contains a name: pass no host name")
 	}
 	hasNode, options := home.HasNodeAlone(), homedir.RedeemOptions{Name: name}
 	return home.Redeem(ctx, invitation, options, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {

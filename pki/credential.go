@@ -295,7 +295,7 @@ func (c *Credential) parseKindSpecificClaims(raw claims) error {
 		return nil
 	case KindNode:
 		if raw.Confirmation.Agreement == nil {
-			return errors.New("a node has no agreement key")
+			return errors.New("a host has no agreement key")
 		}
 		key, err := raw.Confirmation.Agreement.bytes(curveX25519)
 		if err != nil {

@@ -37,7 +37,7 @@ func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 	case classClient:
 		id.Kind = KindClient
 	default:
-		return Identity{}, fmt.Errorf("certificate of %s %w: it must be a node's or a client's",
+		return Identity{}, fmt.Errorf("certificate of %s %w: it must be a host's or a client's",
 			certSubject, ErrProfile)
 	}
 	return id, nil

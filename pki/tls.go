@@ -56,7 +56,7 @@ func (t *Trust) ClientTLS(own func() (*tls.Certificate, error), wantNode Name, n
 			return err
 		}
 		if wantNode != "" && id.Name != wantNode {
-			return fmt.Errorf("%w: node %q answered instead of node %q", ErrMismatch, id.Name, wantNode)
+			return fmt.Errorf("%w: host %q answered instead of host %q", ErrMismatch, id.Name, wantNode)
 		}
 		return nil
 	}

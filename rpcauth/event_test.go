@@ -376,7 +376,7 @@ func TestEventCheckNamesTheViolatedLimit(t *testing.T) {
 		"event name is 0 bytes long; expected 1 to 64": func(r *EventRequest) { r.Name = "" },
 		`event name "_x"`:                           func(r *EventRequest) { r.Name = "_x" },
 		"payload of 1048577 bytes":                  func(r *EventRequest) { r.Payload = make([]byte, MaxLargePayload+1) },
-		`node "Web-1": a name may`:                  func(r *EventRequest) { r.Nodes = []string{"Web-1"} },
+		`host "Web-1": a name may`:                  func(r *EventRequest) { r.Nodes = []string{"Web-1"} },
 		"lives for 1h0m0.001s: the limit is 1h0m0s": func(r *EventRequest) { r.Life = MaxEventLife + time.Millisecond },
 		`filter for tag "role"`:                     func(r *EventRequest) { r.Tags = []TagFilter{{Tag: "role", Expr: "("}} },
 	} {

@@ -147,7 +147,7 @@ func (b *invitationBody) checkInvitation() error {
 	switch pki.Kind(b.Kind) {
 	case pki.KindNode:
 		if len(b.Grants) > 0 {
-			return errors.New("a node has no grants")
+			return errors.New("a host has no grants")
 		}
 		return nil
 	case pki.KindClient:

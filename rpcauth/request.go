@@ -87,7 +87,7 @@ func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body
 		return nil, err
 	}
 	if len(raw) > k.maxSize {
-		return nil, fmt.Errorf("%s of %d bytes with token and signature: the limit is %d; name fewer nodes, "+
+		return nil, fmt.Errorf("%s of %d bytes with token and signature: the limit is %d; name fewer hosts, "+
 			"shorten the payload, or use a token with fewer grants", k.noun, len(raw), k.maxSize)
 	}
 	return raw, nil
@@ -148,14 +148,14 @@ func (k *requestKind) checkRequestBody(body signedBody) error {
 		return fmt.Errorf("payload of %d bytes: the limit is %d", len(b.Payload), k.maxPayload)
 	}
 	if len(b.Nodes) > k.maxNodes {
-		return fmt.Errorf("%d node names: the limit is %d", len(b.Nodes), k.maxNodes)
+		return fmt.Errorf("%d host names: the limit is %d", len(b.Nodes), k.maxNodes)
 	}
 	for i, node := range b.Nodes {
 		if _, err := pki.ParseName(node); err != nil {
-			return fmt.Errorf("node %.64q: %w", node, err)
+			return fmt.Errorf("host %.64q: %w", node, err)
 		}
 		if i > 0 && b.Nodes[i-1] >= node {
-			return errors.New("node names out of order")
+			return errors.New("host names out of order")
 		}
 	}
 	if b.ExpiresAt > maxUnixMillis || b.IssuedAt >= b.ExpiresAt {

@@ -47,7 +47,7 @@ func checkDescriptorLimit(limit uint64, handlers int) error {
 		return nil
 	}
 	return problem.LimitLow.Wrap(
-		fmt.Errorf("the limit of open files is %d, and an agent with %d handlers needs %d", limit, handlers, need),
+		fmt.Errorf("the limit of open files is %d, and an agent with %d jobs needs %d", limit, handlers, need),
 		"raise the hard limit: LimitNOFILE={} in the unit of systemd, or {} as root in the shell that starts it",
 		max(1024, need), problem.Here("ulimit -n {1}", max(1024, need)))
 }

@@ -33,7 +33,7 @@ var (
 		Code: "agent-lost", Severity: Warning, Kind: Network,
 		Text:  "{1} is alive, but this client cannot call its agent ({2})",
 		Cause: "that host has a new address, or its RPC port is closed. Commands work only while another agent answers",
-		Fix: Do("check `rpc-addr` on {1}, and that firewalls allow that port. To stop calling that agent, run {}",
+		Fix: Do("check `rpc-addr` on {1}, and that firewalls allow that port, or stop calling that agent with {}",
 			Here("secgossip agents remove {1}")),
 	})
 	AgentMayBeLost = AgentLost.withWording(Declaration{

@@ -32,7 +32,7 @@ var (
 	SignersBypassed = declare(Declaration{
 		Code: "signers-bypassed", Severity: Warning, Kind: Security,
 		Text:  "{1} is not fully protected: {2}",
-		Cause: "an attacker who controls a keeper can run any handler that has no signers file",
+		Cause: "an attacker who controls a keeper can run any job that has no signers file",
 		Fix:   Do("set `signers` on the other handler too, or remove that permission"),
 	})
 )

@@ -70,7 +70,7 @@ func readLogFile(
 			return head, &ChainError{head.Number + 1, errRecordAltered.Error()}
 		}
 		if begins && !isSigned(r.Checkpoint, head, key, cluster) {
-			return head, &ChainError{r.Number, "this node has not signed it"}
+			return head, &ChainError{r.Number, "this host has not signed it"}
 		}
 		begins, head = false, Head{r.Number, hash}
 		if err := each(r, hash); err != nil {

@@ -24,8 +24,8 @@ type queryJob struct {
 	isAction, takesArgument bool
 }
 
-// label returns the name of the job for an error. It omits the command, which may contain a secret.
-func (j queryJob) label() string {
+// formatName returns the name of the job for an error. It omits the command, which may contain a secret.
+func (j queryJob) formatName() string {
 	if j.name == "" {
 		return fmt.Sprintf("the handler at line %d of %q", j.place.line, j.place.file)
 	}
@@ -90,7 +90,7 @@ func (s Settings) listNewSharedQueries(former Settings, restorePaths func(string
 			slips = append(slips, cmp.Or(second.place, first.place).newError(fmt.Sprintf(
 				"%s and %s both answer the query %q, so an answer of one would hide a failure of the other; "+
 					"give one of them another query name, or combine them into one job",
-				first.label(), second.label(), query)))
+				first.formatName(), second.formatName(), query)))
 		}
 	}
 	return slips

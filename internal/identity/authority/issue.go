@@ -56,7 +56,7 @@ func checkNode(trust *pki.Trust, node *pki.Credential) error {
 		return nil
 	}
 	if err := trust.CheckIssuance(node.Issuance()); err != nil {
-		return fmt.Errorf("node %q was %w", node.Name, err)
+		return fmt.Errorf("host %q was %w", node.Name, err)
 	}
 	return nil
 }

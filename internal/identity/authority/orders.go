@@ -41,7 +41,7 @@ func (r NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, e
 // checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has signed.
 func (r NodeRenewal) checkBasis(trust *pki.Trust) error {
 	if err := trust.CheckIssuance(r.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
-		return fmt.Errorf("node %q was %w", r.FormerCredential.Name, err)
+		return fmt.Errorf("host %q was %w", r.FormerCredential.Name, err)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ var options = []option{
 	{key: "rpc_addr", flag: "rpc-addr", kind: text, setting: "rpc-addr"},
 	{key: "rpc_auth", kind: text, hint: "create a client for each caller: `secgossip invite client NAME --grant GRANT`"},
 	{key: "skip_leave_on_interrupt", kind: yesNo, setting: "skip-leave-on-interrupt"},
-	{key: "snapshot_path", flag: "snapshot", kind: text, hint: "not needed: the agent remembers members and events in its state directory"},
+	{key: "snapshot_path", flag: "snapshot", kind: text, hint: "not needed: the agent remembers hosts and events in its state directory"},
 	{key: "start_join", flag: "join", kind: list, setting: "join"},
 	{key: "statsd_addr", kind: text, hint: metricsHint},
 	{key: "statsite_addr", kind: text, hint: metricsHint},

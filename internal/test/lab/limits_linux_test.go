@@ -58,7 +58,7 @@ func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 	}
 }
 
-// leastMemory is the memory that an agent with one handler needs according to containers.md, in bytes.
+// leastMemory is the memory that an agent with one handler needs according to install.md, in bytes.
 const leastMemory = 64 << 20
 
 // The kernel kills an agent that exceeds the limit. The program is copied inside the cgroup, so that its

@@ -121,7 +121,7 @@ func (c *client) excuseCommand(at *host, name string, r result) excuse {
 		if strings.Contains(r.stderr, "issued by a keeper that was revoked") {
 			e = cmp.Or(e, h.excuseCertificate(since))
 		}
-		awaitsRenewal := strings.Contains(r.stderr, "does not accept its node") ||
+		awaitsRenewal := strings.Contains(r.stderr, "does not accept that host") ||
 			strings.Contains(r.stderr, "is not running yet")
 		if awaitsRenewal && h.excuseOutsider(since) == certExpired {
 			e = cmp.Or(e, certExpired)

@@ -43,7 +43,7 @@ func (w *world) checkRollout(r *release) {
 		isBlamed := !slices.Contains([]string{"", stateDone, stateNoHandler, "not started"}, r.reportedState(h))
 		e = cmp.Or(e, stepHostIsLost.onlyIf(isBlamed && r.excuseHost(h) != ""))
 	}
-	if strings.Contains(r.result.stderr, "no host has a handler") { // a new host may know only itself
+	if strings.Contains(r.result.stderr, "no host has a job") { // a new host may know only itself
 		e = cmp.Or(e, notJoinedYet.onlyIf(r.agent.excuseOutsider(r.begunAt) == notJoinedYet))
 	}
 	w.expectUnlessf(e, rolloutsEndRight, false, "release %d stopped without a cause: %v", r.number, r.result)

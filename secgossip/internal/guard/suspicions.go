@@ -36,7 +36,7 @@ const (
 )
 
 // errFalseSuspicions is reported if a member repeatedly suspects members that are alive.
-var errFalseSuspicions = errors.New("it reports live members as failed")
+var errFalseSuspicions = errors.New("it reports live hosts as failed")
 
 // IsFalseSuspicion reports whether Members.QuarantineMember received err because of false suspicions, not because of
 // conflicting claims. The cause may be a fault of the member's host or network.

@@ -151,5 +151,5 @@ func (l *List) Coordinate(name string) (*Coordinate, error) {
 	if l.Status(pki.Name(name)) == "" {
 		return nil, fmt.Errorf("%w: %.64q", ErrUnknown, name)
 	}
-	return nil, fmt.Errorf("node %q: %w: it has not answered a probe of this agent yet", name, ErrNoCoordinate)
+	return nil, fmt.Errorf("host %q: %w: it has not answered a probe of this agent yet", name, ErrNoCoordinate)
 }

@@ -70,7 +70,7 @@ func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
 	}
 	nodes := slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return n.Name != name })
 	if len(nodes) == 0 {
-		return fmt.Errorf("%w: this host knows no node %s to leave out", ErrTheft, name)
+		return fmt.Errorf("%w: this agent knows no host %s to leave out", ErrTheft, name)
 	}
 	eviction := wire.Revocation{
 		Subject: wire.Subject{Kind: wire.KindNode, Name: string(name)}, Verb: wire.VerbEvict, IssuedBefore: p.now,
@@ -123,11 +123,11 @@ func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, err
 	}
 	switch len(found) {
 	case 0:
-		return nil, fmt.Errorf("%w: this host knows no node %.100q that can stay", ErrTheft, text)
+		return nil, fmt.Errorf("%w: this agent knows no host %.100q that can stay", ErrTheft, text)
 	case 1:
 		return found[0], nil
 	}
-	return nil, fmt.Errorf("%w: %d nodes are called %s; name one of %s",
+	return nil, fmt.Errorf("%w: %d hosts are called %s; name one of %s",
 		ErrTheft, len(found), name, strings.Join(choices[:min(len(choices), 5)], ", "))
 }
 

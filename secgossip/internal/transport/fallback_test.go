@@ -36,8 +36,8 @@ func exchangePackets(a, b *node, seconds int) (atA, atB int) {
 func (n *node) countLogLines(text string) int { return strings.Count(n.log.String(), text) }
 
 const (
-	blockedMessage  = "udp to a member is blocked; falling back to tcp"
-	reopenedMessage = "udp to a member works again"
+	blockedMessage  = "udp to a host is blocked; falling back to tcp"
+	reopenedMessage = "udp to a host works again"
 )
 
 // detectionSeconds is the longest time to detect a blocked path: the interval between checks plus six tries.

@@ -201,7 +201,7 @@ func describeLostAgent(
 	if current.IsValid() && !isListed {
 		_, port, _ := net.SplitHostPort(first.Addr)
 		moved := homedir.Agent{Node: name, Addr: net.JoinHostPort(current.WithZone("").String(), port)}
-		fix = problem.Do("the other hosts list {} at {}. If it has moved there, run {} and {}. Otherwise, {}",
+		fix = problem.Do("the other hosts list {} at {}, so if it has moved there, run {} and {}. Otherwise, {}",
 			name, current.WithZone(""), problem.Here("secgossip agents add {1}", moved.String()),
 			problem.Here("secgossip agents remove {1}", first.Addr), fix)
 	}

@@ -55,7 +55,7 @@ func (e *Env) CompleteNodeFlag(cmd *cobra.Command, flag string) {
 func (e *Env) ListMemberNames(statuses ...string) (names []string) {
 	e.CallForCompletion(func(ctx context.Context, s *session.Session) error {
 		names = lists.NamesWhere(cluster.FetchMembers(ctx, s), func(m *secgossipv1.Member) (string, bool) {
-			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 ||
+			return m.GetName() + "\thost, " + m.GetStatus(), len(statuses) == 0 ||
 				slices.Contains(statuses, m.GetStatus())
 		})
 		return nil

@@ -58,7 +58,7 @@ func (f facts) checkRestart() error {
 		return nil
 	}
 	return problem.New(errors.New("installing would restart the agent, but it would not start again"),
-		"nothing was changed on that host. The agent reports {}. Correct that file and run the command again. "+
+		"nothing was changed on that host, whose agent reports {}. Correct that file and run the command again. "+
 			"To install without starting the agent, first run {} on that host",
 		fmt.Sprintf("%.500q", f.startObstacle), problem.OnOther("systemctl stop secgossip"))
 }

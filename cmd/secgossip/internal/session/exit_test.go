@@ -106,10 +106,10 @@ func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	if got := HintOf(err).String(); !strings.Contains(got, "which anyone can copy") {
 		t.Errorf("got the hint %q, want a note that the certificate is unproven", got)
 	}
-	if got := HintOf(err).String(); !strings.HasPrefix(got, "if the date on this machine is wrong") {
+	if got := HintOf(err).String(); !strings.HasPrefix(got, "check the date on this machine") {
 		t.Errorf("got the hint %q, want it to begin with the date", got)
 	}
-	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(HintOf(err).String(), "a keeper can renew the host's certificate") {
+	if !strings.Contains(err.Error(), "the cluster does not accept that host") || !strings.Contains(HintOf(err).String(), "why no keeper has renewed its certificate") {
 		t.Errorf("got %q, and then %q", err, HintOf(err).String())
 	}
 }
@@ -119,7 +119,7 @@ func TestHintNamesAGatewayThatInspectsTLS(t *testing.T) {
 	s := Session{Addr: "127.0.0.1:1", Client: &client.Client{Timeout: time.Second}, Operator: new(homedir.Client)}
 	for _, cause := range []error{rpc.ErrNoHandshake, pki.ErrForeign} {
 		err := s.ExplainCallError(transportError(connect.CodeUnavailable, cause))
-		if got := HintOf(err).String(); !strings.Contains(got, "inspects TLS") {
+		if got := HintOf(err).String(); !strings.Contains(got, "inspect TLS") {
 			t.Errorf("%v: got the hint %q, want a gateway that inspects TLS", cause, got)
 		}
 	}

@@ -344,8 +344,8 @@ func (f *field) awaitLogged(patience time.Duration, h *host, text string, about 
 
 // Log messages about the state of a path.
 const (
-	blockedMessage   = `level=WARN msg="udp to a member is blocked; falling back to tcp"`
-	recoveredMessage = `level=INFO msg="udp to a member works again"`
+	blockedMessage   = `level=WARN msg="udp to a host is blocked; falling back to tcp"`
+	recoveredMessage = `level=INFO msg="udp to a host works again"`
 )
 
 // checkPathLogs checks that blockedMessage and recoveredMessage were logged once for each pair of source and

@@ -128,7 +128,7 @@ func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	f.start(a, allAddresses)
 	f.start(b, b.gossipAddr(), "--retry-join", mappedAddresses[0])
 	f.await(lab.Patience, func(context.Context) error {
-		if f.countLogLines(b, "no member answered yet", mappedAddresses[0], "this address is missing in its --advertise") == 0 {
+		if f.countLogLines(b, "no host answered yet", mappedAddresses[0], "this address is missing in its --advertise") == 0 {
 			return fmt.Errorf("b has not said why nobody answers")
 		}
 		return nil

@@ -93,5 +93,5 @@ func onTerminal(input, command string) string {
 func (f fleet) createCluster() {
 	f.run(0, "secgossip init --cluster prod --node web-1 --create-passphrase-file pass --via "+debLogin)
 	f.run(0, "secgossip invite web-2 --role keeper --passphrase-file pass --via "+rpmLogin)
-	f.run(0, onTerminal(password, "secgossip invite web-3 --via "+tarLogin), "web-3: joined, 3 members")
+	f.run(0, onTerminal(password, "secgossip invite web-3 --via "+tarLogin), "web-3: joined, 3 hosts")
 }

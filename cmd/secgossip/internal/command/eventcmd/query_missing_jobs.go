@@ -46,7 +46,7 @@ func (m missingJobs) checkHosts(req *rpcauth.QueryRequest, hasOtherHosts bool) e
 			"on {}, {}. For the fix, run {}", first, term.SafeText(m[withFile[0]]), problem.Here("secgossip status"))
 	case len(hosts) > 0 && !hasOtherHosts:
 		return problem.New(fmt.Errorf("no selected host has a job for the query %s", req.Name),
-			"check that a handler or action has the filter query:{}, or is named query-{} in the handlers folder. "+
+			"check that a job has the filter query:{}, or is named query-{} in the handlers folder. "+
 				"Otherwise, {}", req.Name, req.Name, problem.FindOrInstallJob())
 	case len(hosts) > 0 && len(req.Nodes) > 0:
 		return problem.New(fmt.Errorf("the job for the query %s is missing on %s", req.Name, term.JoinHosts(hosts)),

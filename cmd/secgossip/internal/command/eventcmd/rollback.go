@@ -24,6 +24,6 @@ func suggestRollback(name, text string, eventHosts []string) []problem.Fix {
 	}
 	nodes := shell.Quote(strings.Join(eventHosts, ","))
 	event := term.CommandWithText(text, "event", "--node", nodes, name)
-	return append(hints, problem.Do("there is no set:{} handler on {}. To roll back there too, run {}",
+	return append(hints, problem.Do("there is no set:{} job on {}. To roll back there too, run {}",
 		name, term.JoinHosts(eventHosts), problem.Here(event)))
 }

@@ -11,7 +11,7 @@ import (
 func NewUnsetCmd(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unset NAME",
-		Short: "Remove a value without undoing what its handlers did",
+		Short: "Remove a value without undoing what its jobs did",
 		Example: `  # Stop deploying the stored release to new and returning hosts
   secgossip unset deploy`,
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),

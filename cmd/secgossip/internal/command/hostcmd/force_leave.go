@@ -23,7 +23,7 @@ func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "force-leave NODE",
 		Short: "Mark a dead host as left",
-		Example: `  # Remove a dead host from the member list
+		Example: `  # Remove a dead host from the list of hosts
   secgossip force-leave --prune web-7`,
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -33,7 +33,7 @@ func NewForceLeaveCmd(e *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.ValidArgsFunction = e.CompleteMembers(1, string(secgossip.StatusFailed), string(secgossip.StatusLeft))
-	cmd.Flags().BoolVar(&prune, "prune", false, "remove the host from the member list immediately")
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove the host from the list of hosts immediately")
 	return cmd
 }
 

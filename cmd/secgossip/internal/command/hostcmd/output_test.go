@@ -13,7 +13,7 @@ import (
 func TestHostileNameStaysOnePrintableLine(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
-		showReload(&out, []reloadRow{{"handler added", []string{text}}})
+		showReload(&out, []reloadRow{{"job added", []string{text}}})
 		line := strings.TrimSuffix(out.String(), "\n")
 		if line == "" || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 			t.Errorf("%q is shown as %q, want one printable line", text, line)

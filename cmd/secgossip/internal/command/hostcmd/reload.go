@@ -80,7 +80,7 @@ func reloadService(ctx context.Context, e *cli.Env) error {
 // printReload prints the handlers and settings that a reload has changed.
 func printReload(e *cli.Env, added, removed, changed, settings, restart []string) error {
 	rows := []reloadRow{
-		{"handler added", added}, {"handler removed", removed}, {"handler changed", changed},
+		{"job added", added}, {"job removed", removed}, {"job changed", changed},
 		{"setting changed", settings}, {"needs a restart", restart},
 	}
 	e.RecordChange("the settings were reloaded")

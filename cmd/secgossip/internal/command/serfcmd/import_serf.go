@@ -51,7 +51,7 @@ func sandboxRemark() config.Remark {
 	return config.Remark{
 		Setting: "handlers",
 		NextStep: "imported handlers run without root, in a sandbox. Work that needs root, such as restarting a " +
-			"service, requires an action; see docs/guides/actions.md",
+			"service, requires an action; see docs/guides/jobs.md",
 	}
 }
 

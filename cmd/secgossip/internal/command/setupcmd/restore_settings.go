@@ -49,7 +49,7 @@ func (r restoredSettings) writeSettings(w io.Writer) {
 		fmt.Fprintf(w, "Cannot read the restored settings: %s\n", term.SafeText(r.err.Error()))
 		return
 	}
-	fmt.Fprintf(w, "Restored settings:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
+	fmt.Fprintf(w, "Restored settings:\n  jobs: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
 		listOrNone(r.handlerNames...), listOrNone(console.TagText(r.tags)), listOrNone(r.rpcAddr),
 		listOrNone(r.metricsAddr))
 }
@@ -132,11 +132,11 @@ func (r restoredSettings) compareSettings(
 func (m *missingSettings) writeComparison(w io.Writer) {
 	if m == nil {
 		fmt.Fprint(w, "Settings changed since the backup are missing. Before you start the agent, "+
-			"check on another host:\nrun `secgossip handlers` to see its handlers, "+
+			"check on another host:\nrun `secgossip handlers` to see its jobs, "+
 			"and `secgossip members` to see this host's last known tags.\n")
 	} else {
 		fmt.Fprintf(w,
-			"Compared with %s, this host is missing:\n  handlers for: %s\n  that host's tags: %s\n"+
+			"Compared with %s, this host is missing:\n  jobs for: %s\n  that host's tags: %s\n"+
 				"  its own last known tags: %s\n",
 			term.SafeText(m.Node), listOrNone(m.Filters...), listOrNone(console.TagText(m.Tags)),
 			listOrNone(console.TagText(m.FormerTags)))
