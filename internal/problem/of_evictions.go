@@ -11,7 +11,7 @@ var (
 			OnKeeper("secgossip evict NAME"), Here("secgossip evict NAME --root-file FILE --since TIME")),
 	})
 	LateGuests = declare(Declaration{
-		Code: "late-enrollment", Severity: Warning, Kind: Security,
+		Code: "late-enrollment", Severity: Warning, Kind: Security, Key: "guests of {1}",
 		Text:  "{1} was evicted, but invited these identities via a keeper that missed the eviction: {2}",
 		Cause: "the cluster cannot tell your own hosts and clients from the attacker's",
 		Fix: Do("run {} for any that are not yours. This warning clears in a day",

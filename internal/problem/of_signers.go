@@ -3,7 +3,7 @@ package problem
 // Problems of handlers with the setting signers.
 var (
 	SignersUnusable = declare(Declaration{
-		Code: "signers-unusable", Severity: Critical, Kind: Handlers,
+		Code: "signers-unusable", Severity: Critical, Kind: Handlers, Key: "signers file of {1}",
 		Text:  "{1} refuses all clients: unusable signers file {2}",
 		Cause: "the file is missing, empty, damaged or writable by users other than root",
 		Fix: Do("as root, add one public key per line. To get a client's key, run {} on its machine",
