@@ -25,7 +25,7 @@ func TestSuccessorTakesTheClusterOver(t *testing.T) {
 	const pass = " --passphrase-file pass"
 	h.onLaptop(1, "secgossip --home predecessor pki renew --via root@203.0.113.7"+pass, "was replaced")
 	h.onLaptop(0, "secgossip restore handed-over.backup"+pass)
-	h.onLaptop(0, "secgossip invite web-4 --role keeper --via root@198.51.100.77"+pass, "web-4: joined, 4 members")
+	h.onLaptop(0, "secgossip invite web-4 --role keeper --via root@198.51.100.77"+pass, "web-4: joined, 4 hosts")
 }
 
 // adoptAsPackage turns the program and the unit of a host into a deb with the project's scripts, and installs it.

@@ -37,7 +37,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	deploy := func() { _, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", "v2") }
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests \(for that host\): chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests doing this on that host: chmod`,
 		repair:        `chmod 755 /etc/secgossip/handlers/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
@@ -50,7 +50,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	}, {
 		host: "web-3", inject: closePort("udp"),
 		statusPattern: `web-3: no UDP traffic from other hosts reaches this host`,
-		logPattern:    `udp to a member is blocked; falling back to tcp" node=web-3`,
+		logPattern:    `udp to a host is blocked; falling back to tcp" node=web-3`,
 		repair:        `nft flush ruleset`,
 	}}, {{
 		host: "web-2", inject: `systemd-run --unit=other --socket-property=ListenStream=127.0.0.1:9100 --socket-property=Accept=yes true
