@@ -117,23 +117,31 @@ const (
 	lagTryInterval = 500 * time.Millisecond
 )
 
+// errLagUnknown is returned if too few members answer to show whether the local clock or a member's clock is wrong.
+var errLagUnknown = errors.New("the clock of that member is far ahead, and too few clocks could be compared")
+
 // MeasureLag returns how far this host's clock is behind the majority of clocks, or zero if it is within pki.Tolerance.
-// It measures only if the clock of the given member is far ahead, and may then block for three seconds.
+// It measures only if the clock of the given member is far ahead, and may then block for three seconds. It fails if
+// neither a majority nor a member that agrees with the local clock has answered.
 //
 // A machine that was paused does not notice the pause. Its samples from before the pause outvote the new samples for
 // minutes, so MeasureLag reads the clocks of some random members again.
-func (c *Clock) MeasureLag(ctx context.Context, member *guard.Peer) time.Duration {
+func (c *Clock) MeasureLag(ctx context.Context, member *guard.Peer) (time.Duration, error) {
 	if ahead, _ := c.OffsetOf(member); ahead <= pki.Tolerance {
-		return 0
+		return 0, nil
 	}
 	view := c.View()
-	if !view.IsOff() {
-		view = newClockView(c.readClocks(ctx, c.members.RandomPeers(lagWitnesses)))
+	witnesses := c.members.RandomPeers(lagWitnesses)
+	if !view.IsOff() && len(witnesses) > 1 { // a single member is no majority
+		view = newClockView(c.readClocks(ctx, witnesses))
+		if !view.IsOff() && view.Agree == 1 {
+			return 0, errLagUnknown
+		}
 	}
 	if view.Offset <= pki.Tolerance {
-		return 0
+		return 0, nil
 	}
-	return view.Offset
+	return view.Offset, nil
 }
 
 // readClocks checks the paths to the members, and returns the offsets of the clocks of the members that answer in time.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -64,20 +65,22 @@ func TestLagIsMeasuredWithNewSamples(t *testing.T) {
 	for name, test := range map[string]struct {
 		clocks     map[pki.Name]time.Duration
 		want, took time.Duration
+		wantErr    error
 	}{
-		"this host was paused":      {map[pki.Name]time.Duration{"b": h, "d": h}, h, lagTryInterval},
-		"only b is ahead":           {map[pki.Name]time.Duration{"b": h, "d": 0}, 0, lagTryInterval},
-		"only b answers":            {map[pki.Name]time.Duration{"b": h}, 0, lagTries * lagTryInterval},
-		"b is within the tolerance": {map[pki.Name]time.Duration{"b": pki.Tolerance, "d": h}, 0, 0},
+		"this host was paused":      {map[pki.Name]time.Duration{"b": h, "d": h}, h, lagTryInterval, nil},
+		"only b is ahead":           {map[pki.Name]time.Duration{"b": h, "d": 0}, 0, lagTryInterval, nil},
+		"only b answers":            {map[pki.Name]time.Duration{"b": h}, 0, lagTries * lagTryInterval, errLagUnknown},
+		"b is within the tolerance": {map[pki.Name]time.Duration{"b": pki.Tolerance, "d": h}, 0, 0, nil},
 	} {
 		inLab(t, func(t *testing.T, l lab) {
 			l.world.Transport = &clockSampler{
 				samples: map[pki.Name]time.Duration{"b": test.clocks["b"]}, clocks: test.clocks, checks: make(map[pki.Name]int),
 			}
 			start := time.Now()
-			got := NewClock(l.List).MeasureLag(t.Context(), l.peer("b"))
-			if took := time.Since(start); got != test.want || took != test.took {
-				t.Errorf("%s: got a lag of %v after %v, want %v after %v", name, got, took, test.want, test.took)
+			got, err := NewClock(l.List).MeasureLag(t.Context(), l.peer("b"))
+			if took := time.Since(start); got != test.want || took != test.took || !errors.Is(err, test.wantErr) {
+				t.Errorf("%s: got a lag of %v (%v) after %v, want %v (%v) after %v",
+					name, got, err, took, test.want, test.wantErr, test.took)
 			}
 		})
 	}
