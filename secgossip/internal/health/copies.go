@@ -45,8 +45,8 @@ const copyReportTime = 3 * time.Minute
 // one member in thousands is missed.
 const copyFanout = 8
 
-// NoteRecord checks a new record of a node for evidence of a copy. before is nil for a new node. NoteRecord
-// must be called before the transport switches to the address in the new record.
+// NoteRecord checks a new record of a node for a restart, and for evidence of a copy. before is nil for a new node.
+// NoteRecord must be called before the transport switches to the address in the new record.
 //
 // Threat C15: NoteRecord sends the evidence to members directly, because syncs alone would need a minute in a
 // large cluster.
@@ -54,6 +54,7 @@ func (m *Monitor) NoteRecord(before, current *guard.Peer) {
 	if before == nil || before.Record.Boot == current.Record.Boot || before.Key() != current.Key() {
 		return
 	}
+	m.lastRestart.Store(new(time.Now()))
 	if !hasSameAddress(before, current) {
 		m.config.Transport.SendRecords(before, current.Raw) // if the old run is still active, it signs a later record
 	}
