@@ -72,6 +72,7 @@ func cmdAgrees(ts *testscript.TestScript, args []string) {
 	}
 	for _, run := range printed.Runs {
 		undone := map[bool]string{true: "left undone"}[run.IsUndone]
+		undone += map[bool]string{true: " dismissed"}[run.IsDismissed]
 		row := fmt.Sprintln(run.Time.UnixMilli(), run.ID, run.Node, run.Job, run.Client, cmp.Or(run.Argument, "–"),
 			run.Result, run.Reason, undone, cmp.Or(run.DurationText(), "–"))
 		rows = append(rows, strings.ToLower(strings.Join(strings.Fields(row), " ")))

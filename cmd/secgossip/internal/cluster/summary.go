@@ -23,20 +23,28 @@ func JoinFewHosts(names []string) string {
 	return scalar.JoinAtMost(names, ", ", maxNamedHosts)
 }
 
-// CompareWords orders the words of package verdict by urgency, the most urgent first.
+// These words describe a run that has not done its work.
+const (
+	WordUndone    = "left undone" // a later run of the job has not done that work either
+	WordDismissed = "dismissed"   // a client has cleared the warning
+)
+
+// CompareWords orders these words and those of package verdict by urgency, the most urgent first.
 func CompareWords(a, b string) int {
 	rank := func(word string) int {
 		switch word {
 		case verdict.WordFailed:
 			return 0
-		case verdict.WordStopped, verdict.WordNotRun:
+		case verdict.WordStopped, verdict.WordNotRun, WordUndone:
 			return 1
 		case verdict.WordRunning, verdict.WordWaiting, verdict.WordStarting, wordQueued:
 			return 3
-		case verdict.WordDone:
+		case WordDismissed:
 			return 4
-		case verdict.WordNoHandler:
+		case verdict.WordDone:
 			return 5
+		case verdict.WordNoHandler, "": // a job without runs has no word
+			return 6
 		}
 		return 2 // the result is missing or unknown
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cluster"
@@ -38,6 +37,8 @@ func askForRuns(ctx context.Context, s *session.Session, q question.Jobs) (all c
 		return all, "", explainPageError(s, err)
 	case len(all.MissingNodes) > 0:
 		note = "no answer from " + term.JoinHosts(all.MissingNodes)
+	case !all.HasJob && len(all.Runs) == 0 && q.Name != outcome.AllJobs:
+		note = "no host has a job with this name"
 	case all.OmittedCount > 0:
 		note = fmt.Sprint("additional queued or undone events: ", all.OmittedCount)
 	}
@@ -68,49 +69,6 @@ func ReadJobRuns(ctx context.Context, s *session.Session, job, host string) (ui.
 		return ui.RunList{}, err
 	}
 	return readRunList(ctx, s, q)
-}
-
-// ReadJobs implements ui.Page.Jobs.
-func ReadJobs(ctx context.Context, s *session.Session) (ui.JobList, error) {
-	all, note, err := askForRuns(ctx, s, question.Jobs{Name: outcome.AllJobs, IsLatest: true})
-	runsByJob := make(map[string][]cluster.JobRun)
-	for _, jobs := range all.Jobs {
-		for _, job := range jobs {
-			runsByJob[job.GetJob()] = nil
-		}
-	}
-	for _, run := range all.Runs {
-		runsByJob[run.Job] = append(runsByJob[run.Job], run)
-	}
-	list := ui.JobList{Note: note}
-	for _, name := range slices.Sorted(maps.Keys(runsByJob)) {
-		list.Jobs = append(list.Jobs, summarizeJob(name, runsByJob[name]))
-	}
-	rank := func(job ui.Job) string {
-		if job.State == verdict.WordDone && job.HasUndone {
-			return verdict.WordNotRun
-		}
-		return cmp.Or(job.State, verdict.WordNoHandler)
-	}
-	slices.SortStableFunc(list.Jobs, func(a, b ui.Job) int { return cluster.CompareWords(rank(a), rank(b)) })
-	return list, err
-}
-
-// summarizeJob returns the latest run on each host. runs must be newest first.
-func summarizeJob(name string, runs []cluster.JobRun) ui.Job {
-	job, words := ui.Job{Name: term.SafeText(name)}, make(map[string]string)
-	for _, run := range runs {
-		job.HasUndone = job.HasUndone || run.IsUndone
-		if words[run.Node] == "" {
-			words[run.Node] = run.Result
-			job.Runs = append(job.Runs, pageJobRunOf(run))
-		}
-	}
-	job.State, job.Result = cluster.SummarizeHosts(words)
-	slices.SortFunc(job.Runs, func(a, b ui.JobRun) int {
-		return cmp.Or(cluster.CompareWords(a.Result, b.Result), cmp.Compare(a.Node, b.Node))
-	})
-	return job
 }
 
 // ReadEvent implements ui.Page.Event. The ID of a value has runs, but no outcome.

@@ -75,7 +75,7 @@ func pageValueOf(v cluster.WatchedValue) ui.Value {
 }
 
 func sortHosts(hosts []ui.HostState) {
-	slices.SortFunc(hosts, func(a, b ui.HostState) int {
+	slices.SortStableFunc(hosts, func(a, b ui.HostState) int {
 		return cmp.Or(cluster.CompareWords(a.State, b.State), cmp.Compare(a.Node, b.Node))
 	})
 }

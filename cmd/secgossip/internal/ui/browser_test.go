@@ -53,12 +53,16 @@ func openConsole(t *testing.T) *console {
 			return *c.view.Load()
 		},
 		Runs: func(_ context.Context, host, id, _ string) ([]Run, error) {
-			output := []Output{{Source: "stderr", Text: "written on " + host}}
-			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
+			output := []Output{{Source: "stderr", Text: strings.Repeat("line\n", 100) + "written on " + host}}
+			run := Run{ID: id, Job: c.view.Load().Values[0].Name, Title: host, Outputs: output, Notes: []string{host}}
+			return []Run{{ID: id, Job: "other", Outputs: []Output{{Text: "another job"}}}, run}, nil
 		},
 		Jobs: func(context.Context) (JobList, error) {
-			runs := c.listRuns().Runs
-			return JobList{Jobs: []Job{{Name: runs[0].Job, State: "failed", Result: "failed", Runs: runs}}}, nil
+			job := Job{Name: c.view.Load().Values[0].Name, State: "failed", Result: "failed"}
+			for _, run := range c.listRuns().Runs {
+				job.Hosts = append(job.Hosts, HostState{Node: run.Node, State: run.Result, Detail: run.Reason, Run: run})
+			}
+			return JobList{Jobs: []Job{job}}, nil
 		},
 		JobRuns: func(context.Context, string, string) (RunList, error) { return c.listRuns(), nil },
 		Event: func(_ context.Context, id, name string) (Event, error) {
@@ -324,8 +328,19 @@ func followFailureAndRollback(c *console) {
 
 	c.openTab("Jobs")
 	c.awaitText(".jobs .hosts", "web-2web-1web-3")
+	c.Type("/web-2")
+	c.awaitCount(".jobs .host", 1)
 	c.followLink(".jobs .hosts a", "web-2")
-	c.awaitText("pre", "written on web-2")
+	c.awaitCount(".run[open]", 1)
+	c.awaitText(".run[open] .what", "deploy")
+	c.awaitText(".run[open] pre", "written on web-2")
+	c.Await(`(pre => {
+		const range = new Range(), text = pre.firstChild;
+		range.setStart(text, text.length - 1);
+		range.setEnd(text, text.length);
+		return pre.scrollHeight > pre.clientHeight &&
+			range.getBoundingClientRect().top < pre.getBoundingClientRect().bottom;
+	})(document.querySelector('.run[open] pre'))`)
 	c.followLink("main a", "web-2")
 	c.awaitText("h1", "web-2")
 	c.Evaluate("(window.isOld = true, location.reload())")

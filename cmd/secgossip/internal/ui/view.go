@@ -43,12 +43,16 @@ type Value struct {
 	Hosts     []HostState `json:"hosts"`
 }
 
-// HostState is the verdict on one host for an event or a value. Lists have the most urgent host first.
+// HostState is the verdict on one host for an event, a value or a job. Lists have the most urgent host first.
 type HostState struct {
 	Node   string `json:"node"`
 	State  string `json:"state"`
 	Detail string `json:"detail"`
 	Runs   string `json:"runs,omitempty"` // the text that the host runs for a value
+
+	// For a job, the verdict may belong to a run or to the value with a name.
+	Run   JobRun `json:"run,omitzero"`
+	Value string `json:"value,omitempty"`
 }
 
 // Event is the result of `secgossip handlers outcome`, with the runs of the event.
@@ -80,13 +84,13 @@ type JobList struct {
 	Note string `json:"note"` // why Jobs is incomplete
 }
 
-// Job holds the latest run of a job on each host.
+// Job holds the verdict of each host for a job.
 type Job struct {
-	Name      string   `json:"name"`
-	State     string   `json:"state"` // empty without a run
-	Result    string   `json:"result"`
-	HasUndone bool     `json:"undone"`
-	Runs      []JobRun `json:"runs"` // the most urgent first
+	Name   string      `json:"name"`
+	Time   time.Time   `json:"time,omitzero"` // of the latest run
+	State  string      `json:"state"`         // empty without a run
+	Result string      `json:"result"`
+	Hosts  []HostState `json:"hosts"`
 }
 
 // Key describes the gossip key that the agent uses.
@@ -141,7 +145,8 @@ type Authority struct {
 // Run holds the output of one run on one host. The verdict is in its JobRun.
 type Run struct {
 	ID       string    `json:"id"` // ID of the value or the event; empty for a member event
-	Title    string    `json:"title"`
+	Job      string    `json:"job"`
+	Title    string    `json:"title"` // the event with its payload
 	Begin    time.Time `json:"begin"`
 	Result   string    `json:"result"` // as in `secgossip handlers runs`, such as "exit 1"
 	IsActive bool      `json:"active"`

@@ -45,7 +45,7 @@ func NewUICmd(e *cli.Env) *cobra.Command {
 				Runs: func(ctx context.Context, host, id, name string) ([]ui.Run, error) {
 					return console.ReadPageRuns(ctx, s, w.Snapshot().Health.Node, host, id, name)
 				},
-				Jobs: func(ctx context.Context) (ui.JobList, error) { return console.ReadJobs(ctx, s) },
+				Jobs: func(ctx context.Context) (ui.JobList, error) { return console.ReadJobs(ctx, s, w) },
 				JobRuns: func(ctx context.Context, job, host string) (ui.RunList, error) {
 					return console.ReadJobRuns(ctx, s, job, host)
 				},

@@ -40,6 +40,19 @@ const hostTable = (hosts, laterHosts) =>
     ]),
   );
 
+const statesWithoutRun = ['queued', 'not run', 'not received', 'no handler'];
+
+// outputOf shows the output of a job on a host, or the reason why no job has run there.
+function outputOf(view, event, node, parameters) {
+  const runs = (event.runs ?? []).filter(run => run.node === node);
+  const chosen = runs.find(run => run.job === getOption('job')) ?? runs.find(run => run.result !== 'done') ?? runs[0];
+  const state = chosen?.result ?? event.hosts?.find(host => host.node === node)?.state;
+  const job = getOption('job') || chosen?.job;
+  return statesWithoutRun.includes(state)
+    ? empty(`There is no output, because ${job || 'the job'} has not run on ${node} (${chosen?.text ?? state}).`)
+    : runList(view, node, parameters, job);
+}
+
 export function eventView(view, id) {
   const change = view.changes.find(c => c.id === id);
   const answer = read(
@@ -52,7 +65,7 @@ export function eventView(view, id) {
   const event = answer.data ?? {},
     {hosts, runs} = event;
   const name = event.name || change?.name,
-    text = change?.text ?? runs?.[0]?.argument;
+    text = change?.text || runs?.[0]?.argument;
   const mostUrgent = hosts?.find(host => runs?.some(run => run.node === host.node)) ?? runs?.[0];
   const node = getOption('output') || mostUrgent?.node;
   const laterJoins = view.changes.slice(0, Math.max(0, view.changes.indexOf(change))).filter(c => c.first_join);
@@ -65,7 +78,8 @@ export function eventView(view, id) {
     ),
     Boolean(doubt) && h('section.card', note(doubt)),
     !doubt && !hosts && !runs?.length && h('section.card', empty('No host has a record of this event.')),
-    node && card('output', ['Output on ', hostLink(node)], null, runList(view, node, {id, name: name ?? ''})),
+    Boolean(node && answer.data) &&
+      card('output', ['Output on ', hostLink(node)], null, outputOf(view, event, node, {id, name: name ?? ''})),
     hosts &&
       card(
         'hosts',

@@ -26,32 +26,55 @@ const maxNamedHosts = 12;
 
 const hasOpenRun = list => list.runs?.some(run => isOpen(run.result)) && activePause;
 
-const runChip = run =>
-  h('a.host', {key: run.node, href: addressOfRun(run), title: run.text}, icon(run.result), run.node);
+// addressOfVerdict returns the view that explains the verdict of a host for a job.
+function addressOfVerdict(host) {
+  if (host.run) return addressOfRun(host.run);
+  return host.value ? addressOf('values', host.value) : addressOf('hosts', host.node);
+}
+
+const hostChip = host =>
+  h(
+    'a.host',
+    {key: host.node, href: addressOfVerdict(host), title: host.detail || host.state},
+    icon(host.state),
+    host.node,
+  );
+
+// reasonLine explains the most urgent verdict that has a reason.
+function reasonLine(hosts) {
+  const {node, detail, run} = hosts.find(host => host.state !== 'done' && host.detail) ?? {};
+  const cause = run && [', for ', run.event, run.argument && [' ', release(run.argument)]];
+  return node && h('p.reason.soft', `On ${node}`, cause, ' · ', detail);
+}
 
 function jobRow(job) {
-  const runs = job.runs ?? [],
-    more = runs.length - maxNamedHosts;
+  const found = search(job.hosts ?? [], host => host.node);
+  const hosts = found.length > 0 ? found : (job.hosts ?? []),
+    more = hosts.length - maxNamedHosts;
   return h(
     'li',
     {key: job.name},
     icon(job.state),
-    h('p.what', jobLink(job.name), job.undone && badge('not run', 'Events were left undone')),
-    h('p.when', runs.length > 0 && age(runs[0].time)),
+    h('p.what', jobLink(job.name)),
+    h('p.when', job.time && age(job.time)),
     h('p.result', sentence(job.result || 'no runs')),
+    reasonLine(hosts),
     h(
       'p.hosts',
-      runs.slice(0, maxNamedHosts).map(runChip),
-      more > 0 && h('a.rest', {href: addressOf('jobs', job.name)}, `${count(more)} more`),
+      hosts.slice(0, more > 1 ? maxNamedHosts : Infinity).map(hostChip),
+      more > 1 && h('a.rest', {href: addressOf('jobs', job.name)}, `${count(more)} more`),
     ),
   );
 }
 
 export function jobsView(view) {
-  const answer = read(view, 'jobs', {}, list => list.jobs?.some(hasOpenRun) && activePause);
-  const found = search(answer.data?.jobs ?? [], job => [job.name, job.result].join(' '));
+  const hasOpenHost = job => job.hosts?.some(host => isOpen(host.state));
+  const answer = read(view, 'jobs', {}, list => list.jobs?.some(hasOpenHost) && activePause);
+  const found = search(answer.data?.jobs ?? [], job =>
+    [job.name, job.result, ...(job.hosts ?? []).map(host => host.node)].join(' '),
+  );
   return [
-    heading('Jobs', h('p.soft', 'The latest run on each host.'), searchBox('Search jobs', 'Name or result')),
+    heading('Jobs', h('p.soft', 'The latest result on each host.'), searchBox('Search jobs', 'Job, host or result')),
     h(
       'section.card',
       panel(found, doubtOf(view, answer), getOption('q') ? 'No job matches.' : 'No host has a job.', all =>
@@ -67,6 +90,7 @@ const runResult = run =>
     badge(run.result),
     run.reason && h('span.soft', run.reason),
     run.undone && h('span.warn', {title: 'No later run has done the work of this event'}, 'left undone'),
+    run.dismissed && h('span.soft', {title: 'A client has cleared the warning'}, 'dismissed'),
   );
 
 // runTable shows one row for each run.
@@ -92,7 +116,9 @@ export const runTable = runs =>
 export function runsCard(view, title, parameters) {
   const answer = read(view, 'job-runs', parameters, hasOpenRun);
   const found = search(answer.data?.runs ?? [], run =>
-    [run.node, run.job, run.by, run.argument, run.text, run.undone && 'left undone'].filter(Boolean).join(' '),
+    [run.node, run.job, run.by, run.argument, run.text, run.undone && 'left undone', run.dismissed && 'dismissed']
+      .filter(Boolean)
+      .join(' '),
   );
   return card(
     'labeled job-runs',

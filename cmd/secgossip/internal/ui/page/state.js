@@ -88,9 +88,9 @@ export const redraw = () => dispatchEvent(new Event('redraw'));
 // addressOf returns the address of a view, as in #/hosts/web-1.
 export const addressOf = (...parts) => '#/' + parts.map(encodeURIComponent).join('/');
 
-// addressOfRun returns the address of a run's event, with the output of its host.
+// addressOfRun returns the address of a run's event, with the output of its job on its host.
 export const addressOfRun = run =>
-  addressOf('changes', run.id) + '?' + new URLSearchParams({name: run.event, output: run.node});
+  addressOf('changes', run.id) + '?' + new URLSearchParams({name: run.event, output: run.node, job: run.job});
 
 // readAddress returns the parts and the options of the present address.
 export function readAddress() {
