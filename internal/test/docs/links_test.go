@@ -4,10 +4,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
+
+// pageName captures the title, the path and the anchor in a text such as `"Remove a host" in docs/guides/hosts.md`.
+// Only the path is required.
+var pageName = regexp.MustCompile(
+	`(?:"([A-Z][\w ]+)\\?" in\s+\S*)?\b((?:guides|reference|internals)/[\w.-]+\.md)(?:#([\w-]+))?`)
 
 func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
 	t.Chdir(manualFolder)
@@ -16,12 +22,13 @@ func TestPagesThatTheProgramAndPackagesNameExist(t *testing.T) {
 		if err != nil || !entry.Type().IsRegular() || !isShipped(path) {
 			return err
 		}
-		for _, link := range allMatches(`\b((?:guides|reference|internals)/[\w.-]+\.md(?:#[\w-]+)?)`, read(t, path)) {
+		for _, match := range pageName.FindAllStringSubmatch(read(t, path), -1) {
 			count++
-			page, anchor, _ := strings.Cut(link, "#")
+			title, page, anchor := match[1], match[2], match[3]
 			text, err := os.ReadFile(page)
-			if err != nil || anchor != "" && !hasHeading(string(text), anchor) {
-				t.Errorf("%s names docs/%s, want an existing page and heading", path, link)
+			hasTitle := title == "" || strings.Contains(string(text), "# "+title+"\n")
+			if err != nil || !hasTitle || (anchor != "" && !hasHeading(string(text), anchor)) {
+				t.Errorf("%s names %s, want an existing page and heading", path, match[0])
 			}
 		}
 		return nil
