@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -236,4 +237,45 @@ func TestRecordsContainNoPayloadOutputOrCommand(t *testing.T) {
 	if strings.Contains(got, "planted") || !strings.Contains(got, "exit code 2") {
 		t.Errorf("got %q, want only the exit code", got)
 	}
+}
+
+func TestJournalHoldsNoOutputAndFailuresHoldNoPayload(t *testing.T) {
+	payload, output := "payload of 21 letters", "output with 21 signs\n" // base64 has no padding for them
+	runHost(t, func(t *testing.T, h *testHost) {
+		h.run(KindValue, "deploy", payload)
+		h.run(KindUser, "deploy", payload)
+		closeEngine(t, h.engine)
+		for file, wanted := range map[string]string{runlog.FileName: payload, "failures": output} {
+			content := h.readFile(file)
+			for _, text := range []string{payload, output} {
+				isStored := strings.Contains(content, base64.StdEncoding.EncodeToString([]byte(text)))
+				if isStored != (text == wanted) || strings.Contains(content, strings.TrimSpace(text)) {
+					t.Errorf("%s: got %s, want %q in it: %t", file, content, text, text == wanted)
+				}
+			}
+		}
+	}, valueHandler("printf %s '"+output+"'; exit 1"))
+}
+
+func TestMemberEventCostsNoWriteUnlessItFails(t *testing.T) {
+	runHost(t, func(t *testing.T, h *testHost) {
+		readDisk := func() string {
+			h.engine.Prune()
+			if err := h.engine.Sync(); err != nil {
+				t.Fatal(err)
+			}
+			return h.readFile(runlog.FileName) + h.readFile("failures") + h.readFile(valuesFileName)
+		}
+		before := readDisk()
+		for range 3 {
+			h.run(KindMemberJoin, "", "")
+		}
+		if got := readDisk(); got != before {
+			t.Errorf("got %s after successful runs, want %s", got, before)
+		}
+		h.run(KindMemberFailed, "", "")
+		if got := readDisk(); !strings.Contains(got, string(KindMemberFailed)) {
+			t.Errorf("got %s, want the failed run", got)
+		}
+	}, everyEvent(`[ "$SERF_EVENT" = member-join ]`))
 }

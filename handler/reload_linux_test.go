@@ -267,21 +267,6 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 }
 
 func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
-	parse := func(texts string) (specs []Spec) {
-		for text := range strings.FieldsSeq(texts) {
-			name, text, named := strings.Cut(text, "@")
-			if !named {
-				name, text = "", name
-			}
-			spec, err := ParseSpec(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			spec.Name = name
-			specs = append(specs, spec)
-		}
-		return specs
-	}
 	for _, test := range []struct {
 		before, now string
 		want        []int // index of each predecessor; -1 for a new handler
@@ -297,7 +282,7 @@ func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 		{"deploy@user=/a", "other@user=/a", []int{0}},
 		{"deploy@user=/a", "other@user=/b user=/b", []int{0, -1}},
 	} {
-		before, now := mapSlice(parse(test.before), Spec.identify), mapSlice(parse(test.now), Spec.identify)
+		before, now := mapSlice(parseJobs(t, test.before), Spec.identify), mapSlice(parseJobs(t, test.now), Spec.identify)
 		got := slices.Repeat([]int{-1}, len(now))
 		for predecessor, successor := range runlog.FindSuccessors(before, now) {
 			if successor >= 0 {

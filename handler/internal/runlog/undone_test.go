@@ -188,3 +188,62 @@ func TestFileLosesPayloadsThatNoJobNeeds(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAFailedLatestRunWarnsForAMonth(t *testing.T) {
+	for state, life := range map[outcome.State]time.Duration{
+		outcome.Failed: latestFailureLife, outcome.Interrupted: undoneLife, outcome.Expired: undoneLife,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			folder := t.TempDir()
+			l := startLog(t, folder)
+			earlier := finishRequest(t, l, 1, request{payload: "a", argument: "a"}, state)
+			latest := finishRequest(t, l, 2, request{payload: "b", argument: "b"}, state)
+			time.Sleep(life - time.Second)
+			l.Prune(hasHistory)
+			check(t, l.Close())
+			l = openLog(t, folder)
+			if !isWarning(l, latest) || isWarning(l, earlier) {
+				t.Errorf("%s: got %+v, expected a warning only for the latest run", state, listUndone(l))
+			}
+			time.Sleep(time.Second)
+			if isWarning(l, latest) {
+				t.Errorf("%s: got a warning after %v, expected none", state, life)
+			}
+		})
+	}
+}
+
+func TestWarningCountsFromTheEndOfItsRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, event := startLog(t, t.TempDir()), newEvent(1)
+		event.Input = new(outcome.Input)
+		ref := deliverTo(l, event, "dump")[0]
+		check(t, l.Begin(ref, newStart(false)))
+		time.Sleep(40 * time.Hour)
+		l.End(ref, Result{State: outcome.Interrupted, End: time.Now()})
+		for _, want := range []bool{true, false} {
+			time.Sleep(undoneLife - time.Hour)
+			if got := isWarning(l, ref); got != want {
+				t.Errorf("at %v: got a warning: %t, want %t", time.Now(), got, want)
+			}
+		}
+	})
+}
+
+func TestClockThatWasAheadProlongsNoWarning(t *testing.T) {
+	folder := t.TempDir()
+	var ref Ref
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(365 * 24 * time.Hour)
+		ref = finishRequest(t, startLog(t, folder), 1, request{payload: "7"}, outcome.Failed)
+	})
+	synctest.Test(t, func(t *testing.T) { // its clock starts a year earlier
+		l := openLog(t, folder)
+		for _, want := range []bool{true, false} {
+			if got := isWarning(l, ref); got != want {
+				t.Errorf("at %v: got a warning: %t, want %t", time.Now(), got, want)
+			}
+			time.Sleep(latestFailureLife)
+		}
+	})
+}
