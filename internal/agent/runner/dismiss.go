@@ -17,7 +17,8 @@ import (
 // maxDismissCalls limits the concurrent searches of all records.
 const maxDismissCalls = 16
 
-// dismissWarnings answers link.DismissRequest. A replay does no harm, because its Lamport time precedes each later event.
+// dismissWarnings answers link.DismissRequest. A replay does no harm, because its Lamport time precedes each later
+// event.
 func (r *Runner) dismissWarnings(_ context.Context, m *link.DismissRequest) ([]byte, error) {
 	q, err := r.verifier.signatures.VerifyQuery(m.Raw, r.verifier.now())
 	if err != nil {

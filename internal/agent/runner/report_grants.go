@@ -49,18 +49,23 @@ func (rd reader) mayReadOutput(run handler.Run) bool {
 
 // hideTexts removes the payloads of other clients from the progress of a name, by the rule of mayReadText.
 func (r *Runner) hideTexts(progress *secgossipv1.ValueProgress, rd reader) {
-	texts := []*[]byte{&progress.CompletedText, &progress.FailedText, &progress.ActiveText, &progress.Rollout.EventText}
-	texts = slices.DeleteFunc(texts, func(text *[]byte) bool { return len(*text) == 0 })
-	if len(texts) == 0 || rd.canMonitor() || rd.hasValue(progress.GetName()) {
+	name := progress.GetName()
+	if rd.canMonitor() || rd.hasValue(name) {
 		return
 	}
-	runs := r.engine.Runs(handler.RunFilter{Name: progress.GetName()}).Runs
-	for _, text := range texts {
-		isReadable := slices.ContainsFunc(runs, func(run handler.Run) bool {
+	list := r.engine.Runs(handler.RunFilter{Name: name})
+	if slices.ContainsFunc(list.Jobs, func(job handler.Spec) bool { return takesVersion(job, name) }) {
+		return
+	}
+	progress.Reason = "" // belongs to a value that was unset, and may quote a payload
+	for _, text := range []*[]byte{
+		&progress.CompletedText, &progress.FailedText, &progress.ActiveText, &progress.Rollout.EventText,
+	} {
+		isOwn := slices.ContainsFunc(list.Runs, func(run handler.Run) bool {
 			isQueuedText := run.Event.Input != nil && bytes.Equal(run.Event.Input.RestorePayload(), *text)
-			return run.TakesVersion || (rd.isClientOf(run) && (isQueuedText || bytes.Equal(run.Event.Text, *text)))
+			return rd.isClientOf(run) && (isQueuedText || bytes.Equal(run.Event.Text, *text))
 		})
-		if !isReadable {
+		if !isOwn {
 			*text = nil
 		}
 	}

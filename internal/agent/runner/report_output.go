@@ -4,10 +4,9 @@ import (
 	"encoding/hex"
 	"slices"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-
 	"google.golang.org/protobuf/proto"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"

@@ -60,12 +60,18 @@ func collectRolloutFacts(name string, specs []handler.Spec, latest link.LatestEv
 			facts.HasValueHandler = true
 			facts.LacksEventFilter = facts.LacksEventFilter || !matchesEvent
 		}
-		if matchesValue || (matchesEvent && encodeArgumentRule(spec).GetType() == string(action.Version)) {
+		if matchesValue || takesVersion(spec, name) {
 			facts.EventLtime = latest.LTime
 			facts.EventText = latest.Text
 		}
 	}
 	return facts
+}
+
+// takesVersion reports whether a job is an action that takes a version from the events of a name.
+func takesVersion(job handler.Spec, name string) bool {
+	isForName := job.Matches(handler.Event{Kind: handler.KindUser, Name: name})
+	return isForName && encodeArgumentRule(job).GetType() == string(action.Version)
 }
 
 // findSimilarName returns the name of another event or value that has a handler and resembles name, or "".

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/problem"
