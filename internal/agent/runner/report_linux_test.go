@@ -19,12 +19,17 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// askForReport signs a query as a client, and passes it to the runner.
-func (s *flushScene) askForReport(as *homedir.Client, req rpcauth.QueryRequest) (*secgossipv1.RunReport, error) {
+// signQuery signs a query as a client.
+func (s *flushScene) signQuery(as *homedir.Client, req rpcauth.QueryRequest) []byte {
 	req.Cluster, req.Origin = as.Trust.Cluster(), "web-1"
 	raw, _, err := rpcauth.SignQuery(as.Key, must(s.t)(homedir.SigningToken(as, time.Now())), req, time.Now())
 	check(s.t, err)
-	return s.reportRuns(s.t.Context(), &link.ReportRequest{Raw: raw})
+	return raw
+}
+
+// askForReport signs a query as a client, and passes it to the runner.
+func (s *flushScene) askForReport(as *homedir.Client, req rpcauth.QueryRequest) (*secgossipv1.RunReport, error) {
+	return s.reportRuns(s.t.Context(), &link.ReportRequest{Raw: s.signQuery(as, req)})
 }
 
 // issueClient returns a new client with one grant.
@@ -80,6 +85,20 @@ func TestReportShowsOnlyWhatTheGrantsAllow(t *testing.T) {
 			if got != " "+expected {
 				t.Errorf("%s, show-output %t: got %v, expected only %q", grant, showsOutput, report, expected)
 			}
+		}
+	}
+}
+
+// Threat L15: the name of a job may be the name of another job's event.
+func TestOutputOfAnotherNameStaysHidden(t *testing.T) {
+	needConfinement(t)
+	s := newFlushScene(t)
+	s.runFailingDeploy(true)
+	for name, expected := range map[string]int{"deploy": 1, "app": 0} {
+		asked := question.Report{Name: name, NeedsOutput: true, NeedsRuns: true}
+		report, err := s.askForReport(s.issueClient(rpcauth.EventGrant(name)), asked.Request())
+		if err != nil || len(report.GetOutput()) != expected || len(report.GetRuns()) != expected {
+			t.Errorf("%s: got %v and %v, expected %d runs with output", name, report, err, expected)
 		}
 	}
 }

@@ -3,11 +3,16 @@ package runner
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/question"
 )
 
 // newRun returns a successful run of a job for a user event.
@@ -64,5 +69,20 @@ func TestLaterRunForTheSameEventClearsAFailure(t *testing.T) {
 	}
 	if expected := []string{"other job", "incomplete", "other event", "killed", "again"}; !slices.Equal(got, expected) {
 		t.Errorf("got %q, expected %q", got, expected)
+	}
+}
+
+func TestLongListCountsItsOmittedRuns(t *testing.T) {
+	for _, size := range []int{1, 4000} {
+		run := newRun(0, "deploy", "")
+		run.Argument = strings.Repeat("a", size)
+		sent := new(secgossipv1.RunReport)
+		addRuns(sent, handler.RunList{Runs: slices.Repeat([]handler.Run{run}, 1500), OmittedCount: 7}, reader{})
+		answer := must(t)(proto.Marshal(sent))
+		got, err := question.Report{}.ParseAnswer(answer)
+		if count := len(got.GetRuns()); err != nil || len(answer) > 1<<20 || count < 100 || count+int(got.Omitted) != 1507 {
+			t.Errorf("got %d bytes, %d runs, %d omitted runs and %v, expected 1507 runs in all within 1 MiB",
+				len(answer), count, got.GetOmitted(), err)
+		}
 	}
 }
