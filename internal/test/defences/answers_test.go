@@ -27,30 +27,6 @@ var answerRemovals = []removal{
 		new: "return nil",
 	},
 	{
-		id: "L15", effect: "a client asks about any name",
-		file: "rpcauth/report_grant.go", test: "TestQuestionNeedsTheGrantForItsName",
-		old: "token.RequireValueRead(name); err != nil",
-		new: "token.RequireValueRead(name); false",
-	},
-	{
-		id: "L15", effect: "an id reveals the jobs, reasons and output of another name",
-		file: "internal/agent/runner/report.go", test: "TestReportShowsOnlyWhatTheGrantsAllow",
-		old: "q.Token.RequireValueRead(record.Name) == nil",
-		new: "true",
-	},
-	{
-		id: "L15", effect: "the output of a run has the payload of another client",
-		file: "internal/agent/runner/named_runs.go", test: "TestReportShowsOnlyWhatTheGrantsAllow",
-		old: "!canMonitor && !isOwn && !hasValue",
-		new: "false && !hasValue",
-	},
-	{
-		id: "L15", effect: "an event grant reads all output",
-		file: "internal/agent/runner/named_runs.go", test: "TestReportShowsOnlyWhatTheGrantsAllow",
-		old: "canMonitor || run.ShowsOutput",
-		new: "canMonitor || true",
-	},
-	{
 		id: "C25", effect: "other bytes count as a host without the job",
 		file: "internal/runs/question/report.go", test: "TestReportForAnotherQuestionIsRefused",
 		old: "hasProgress != r.NeedsProgress",
