@@ -2,6 +2,7 @@ package handler
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -57,7 +58,8 @@ func TestReloadAndRestartPassQueuedEventsToTheSameJobs(t *testing.T) {
 			}
 			runHost(t, func(t *testing.T, h *testHost) {
 				events := []Event{
-					deliver(h.engine, Event{Kind: KindUser, Name: "a"}), deliver(h.engine, Event{Kind: KindUser, Name: "b"}),
+					deliver(h.engine, Event{Kind: KindUser, Name: "a"}),
+					deliver(h.engine, Event{Kind: KindUser, Name: "b"}),
 				}
 				h.changeJobs(parseJobs(t, test.after), isRestart, events...)
 				h.engine.Drain(t.Context())
@@ -110,5 +112,29 @@ func TestReloadAndRestartPassThePastToTheSameJobs(t *testing.T) {
 				}
 			}, parseJobs(t, "x@set:a,user:b="+program)...)
 		}
+	}
+}
+
+// The job z inherits the queued event of x, although y continues x.
+func TestInheritedEventWaitsForTheEarlierRunOfItsName(t *testing.T) {
+	skipIfShort(t)
+	gate, results := folder(t)+"/go", make(chan Result, 10)
+	before := parseJobs(t, "other@member-join=true x@user:a,user:b=true")
+	before[1].Program = script(t, "until [ -e "+gate+" ]; do sleep 0.01; done")
+	before[1].Settings.Readable = []string{filepath.Dir(gate)}
+	r := launch(t, Config{Specs: before, OnResult: func(r Result) { results <- r }})
+	deliver(r, Event{Kind: KindUser, Name: "b", LTime: 1})
+	waitUntil(t, "the first event runs", func() bool { return r.Stats()[1].Running == 1 })
+	deliver(r, Event{Kind: KindUser, Name: "b", LTime: 2})
+	reload(t, r, parseJobs(t, "other@member-join=true y@user:a=true z@user:b=true new@query=true")...)
+	for _, kind := range []Kind{KindQuery, KindMemberJoin, KindMemberJoin} { // give z time to start by mistake
+		deliver(r, Event{Kind: kind, Name: "x"})
+		if got := receive(t, results).Event; got.Kind != kind {
+			t.Fatalf("got a run for %s, expected only %s during the earlier run", got.formatKindAndName(), kind)
+		}
+	}
+	write(t, gate, "", 0o644)
+	if first, second := receive(t, results).Event.LTime, receive(t, results).Event.LTime; first != 1 || second != 2 {
+		t.Errorf("got the events %d and %d, expected 1 and 2", first, second)
 	}
 }
