@@ -25,7 +25,8 @@ func runStampProgram() {
 func monotonicTime() time.Duration {
 	const clock = 1 // CLOCK_MONOTONIC
 	var now syscall.Timespec
-	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&now)), 0) // cannot fail for this clock
+	// Cannot fail for this clock.
+	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&now)), 0)
 	return time.Duration(now.Nano())
 }
 

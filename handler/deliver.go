@@ -83,8 +83,8 @@ func (en *Engine) RecordNoJob(id, name string, targets outcome.Targets) {
 	en.resumeTable().RecordNoJob(id, name, targets)
 }
 
-// EndUnverified ends the jobs that wait for a user event or a batch which has failed its verification. Their work counts
-// as undone, unless the client was evicted.
+// EndUnverified ends the jobs that wait for a user event or a batch which has failed its verification. Their work
+// counts as undone, unless the client was evicted.
 func (en *Engine) EndUnverified(id string, d Delivery, isEvicted bool, reason string) {
 	why := outcome.Stalled
 	if isEvicted {

@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// Engine runs handlers for dispatched events. It is safe for concurrent use. The caller must call Close.
+// Engine runs jobs for events, queries and values, and records each run. It is safe for concurrent use. The caller must
+// call Close.
 type Engine struct {
 	config     Config // as passed to New
 	checks     *hostChecks
@@ -40,20 +41,20 @@ type Engine struct {
 
 	selfTestSlot chan struct{} // holds a token while no background self-test runs
 	order        *runOrder
-	lastSequence atomic.Uint64 // sequence number of the latest dispatched event
+	lastSequence atomic.Uint64 // sequence number of the latest queued event
 	timeout      atomic.Int64  // common handler timeout, in nanoseconds
-	reloadMu     sync.Mutex    // held while handlers change
+	reloadMu     sync.Mutex    // held while jobs change
 
 	reloadCount atomic.Uint64 // number of reloads, also of those that have changed nothing
 	values      valueSchedule
 
 	mu             sync.RWMutex
 	jobs           []*worker // by number; guarded by mu
-	specs          []Spec    // specs of the handlers, by number; guarded by mu
+	specs          []Spec    // specs of the jobs, by number; guarded by mu
 	retiredWorkers []*worker // replaced or removed workers that may still run; guarded by mu
 }
 
-// Stats holds the state and the counters of one handler.
+// Stats holds the state and the counters of one job.
 type Stats struct {
 	Number   int
 	Spec     Spec
@@ -68,14 +69,14 @@ type Stats struct {
 	Cause     string    // Degraded without the fix
 	CannotRun bool      // the job is degraded, and its events stay queued
 
-	// WaitsFor lists the numbers of the handlers that must finish earlier events first, because they may
+	// WaitsFor lists the numbers of the jobs that must finish earlier events first, because they may
 	// write to the same files.
 	WaitsFor []int
 
 	Layers []Layer // sandbox layers found by the self-test; read-only
 }
 
-// Title returns the name of the handler, or its spec if it has no name.
+// Title returns the name of the job, or its spec if it has no name.
 func (s Stats) Title() string { return s.Spec.title() }
 
 // New checks all jobs and settings, reads the table, starts the goroutines and returns the Engine. Only settings that
@@ -146,7 +147,7 @@ func (en *Engine) logger() *slog.Logger {
 	return cmp.Or(en.config.Logger, slog.New(slog.DiscardHandler))
 }
 
-// Matching returns the number of handlers that match e.
+// Matching returns the number of jobs that match e.
 func (en *Engine) Matching(e Event) int {
 	en.mu.RLock()
 	defer en.mu.RUnlock()
@@ -164,7 +165,7 @@ func (en *Engine) matchingLocked(e Event) (matching []*worker) {
 
 // Stopping notifies the Engine that the agent is shutting down. If a signal ends a run from now on, or did so
 // a moment ago, the run counts as cut short. The reason is that service managers also send their stop signal
-// to handlers.
+// to jobs.
 func (en *Engine) Stopping() { en.stoppingOnce.Do(func() { close(en.stopCh) }) }
 
 // maxStopSignalDelay is how long to wait for the agent's own stop signal after a signal has ended a run. A service
@@ -211,7 +212,7 @@ func (en *Engine) Close(ctx context.Context) error {
 	return en.table.Close()
 }
 
-// Stats returns the state of each handler, indexed by handler number.
+// Stats returns the state of each job, indexed by job number.
 func (en *Engine) Stats() []Stats {
 	en.mu.RLock()
 	defer en.mu.RUnlock()

@@ -17,7 +17,9 @@ func TestEnvironmentOfEachKindOfEvent(t *testing.T) {
 		"SERF_SELF_NAME=web1", "SERF_SELF_ROLE=web", "SERF_TAG_BAD_TAG=a b", "SERF_TAG_ROLE=web",
 		"SECGOSSIP_SELF_NAME=web1", "SECGOSSIP_SELF_ROLE=web", "SECGOSSIP_TAG_BAD_TAG=a b", "SECGOSSIP_TAG_ROLE=web",
 	}
-	sender := []string{"SECGOSSIP_PRINCIPAL=ops", "SECGOSSIP_TOKEN_ID=0a0b", "SECGOSSIP_EVENT_ID=00ff", "SECGOSSIP_ORIGIN=web2"}
+	sender := []string{
+		"SECGOSSIP_PRINCIPAL=ops", "SECGOSSIP_TOKEN_ID=0a0b", "SECGOSSIP_EVENT_ID=00ff", "SECGOSSIP_ORIGIN=web2",
+	}
 	for _, row := range []struct {
 		kind Kind
 		want []string
@@ -50,7 +52,8 @@ func TestUnprintableTextStaysOutOfTheEnvironment(t *testing.T) {
 	if _, err := environment(whole, "/h"); err != nil {
 		t.Fatal(err)
 	}
-	for _, bad := range []string{"a\x00b", "a\nb", "a\r", "\x1b[2J", "\x7f", "a\u202eb", "a\u2028b", "\xff", "a\tb", "\u0085"} {
+	for _, bad := range []string{"a\x00b", "a\nb", "a\r", "\x1b[2J", "\x7f", "a\u202eb", "a\u2028b", "\xff", "a\tb",
+		"\u0085"} {
 		for field, set := range map[string]func(*Event){
 			"name":      func(e *Event) { e.Name = bad },
 			"query":     func(e *Event) { e.Kind, e.Name = KindQuery, bad },
@@ -81,7 +84,8 @@ func TestUnprintableTextStaysOutOfTheEnvironment(t *testing.T) {
 // The agent accepts these tags. If package handler were stricter, no handler would run on a host with such a
 // tag.
 func TestEachTagThatTheAgentAcceptsReachesHandlers(t *testing.T) {
-	for _, value := range []string{"web\u00a0server", "a\u202eb", "a\u2028b", "a\u200bb", "\ue000", strings.Repeat("x", 4000)} {
+	for _, value := range []string{"web\u00a0server", "a\u202eb", "a\u2028b", "a\u200bb", "\ue000",
+		strings.Repeat("x", 4000)} {
 		tags := map[string]string{"role": value}
 		if err := secgossip.CheckTags(tags); err != nil {
 			t.Fatal(err)
@@ -120,7 +124,8 @@ func TestTagCannotReplaceAnyOtherVariable(t *testing.T) {
 			t.Errorf("a tag became %q", entry)
 		}
 	}
-	for _, name := range []string{"SERF_TAG_PATH", "SERF_TAG__", "SERF_TAG_X_Y_", "SERF_TAG_", "SERF_TAG_LD_PRELOAD", "SERF_TAG__MILE"} {
+	for _, name := range []string{"SERF_TAG_PATH", "SERF_TAG__", "SERF_TAG_X_Y_", "SERF_TAG_", "SERF_TAG_LD_PRELOAD",
+		"SERF_TAG__MILE"} {
 		if !seen[name] {
 			t.Errorf("%s is missing in %q", name, env)
 		}
@@ -128,7 +133,9 @@ func TestTagCannotReplaceAnyOtherVariable(t *testing.T) {
 }
 
 func TestFirstOfCollidingTagsWins(t *testing.T) {
-	event := Event{Kind: KindUser, Name: "deploy", SelfTags: map[string]string{"a_b": "3", "a-b": "1", "a.b": "2", "A_B": "0"}}
+	event := Event{
+		Kind: KindUser, Name: "deploy", SelfTags: map[string]string{"a_b": "3", "a-b": "1", "a.b": "2", "A_B": "0"},
+	}
 	for range 50 {
 		env, err := environment(event, "/h")
 		if err != nil {

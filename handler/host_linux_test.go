@@ -41,7 +41,9 @@ func (h *testHost) restart() { h.launch(h.t, h.config) }
 func (h *testHost) run(kind Kind, name, payload string) Event {
 	h.t.Helper()
 	time.Sleep(time.Second)
-	e := Event{Kind: kind, Name: name, Payload: []byte(payload), Principal: "alice", LTime: uint64(time.Now().UnixMilli())}
+	e := Event{
+		Kind: kind, Name: name, Payload: []byte(payload), Principal: "alice", LTime: uint64(time.Now().UnixMilli()),
+	}
 	if kind == KindValue {
 		e = completeEvent(e)
 	}

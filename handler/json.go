@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// jsonEvent is the JSON object that a handler with InputJSON reads, followed by a newline. docs/reference/handlers.md
+// jsonEvent is the JSON object that a handler with InputJSON reads, followed by a newline. docs/reference/jobs.md
 // describes the fields.
 type jsonEvent struct {
 	Event     string        `json:"event"`

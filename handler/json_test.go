@@ -19,7 +19,8 @@ func TestJSONDocumentIsTheOneDescribed(t *testing.T) {
 	}{
 		"user": {
 			Event{
-				Kind: KindUser, Name: "deploy", LTime: 7, Payload: []byte("v1\n"), Principal: "alice", TokenID: "0a", EventID: "0b", Origin: "web-2",
+				Kind: KindUser, Name: "deploy", LTime: 7, Payload: []byte("v1\n"), Principal: "alice", TokenID: "0a",
+				EventID: "0b", Origin: "web-2",
 				Expires: time.Unix(1_800_000_000, 0), SelfName: "web-1", SelfTags: map[string]string{"role": "web"},
 			},
 			`{"event":"user","name":"deploy","id":"0b","ltime":7,"payload":"djEK","text":"v1\n","principal":"alice","token":"0a",` +

@@ -15,7 +15,9 @@ const manualPage = "../docs/reference/jobs.md"
 func TestManualListsTheVariables(t *testing.T) {
 	names := []string{clientVariable, agentVariable, membersVariable}
 	for _, kind := range []Kind{KindUser, KindQuery, KindValue, KindEpoch, KindMemberJoin} {
-		variables, err := environment(Event{Kind: kind, Deadline: time.Now(), SelfTags: map[string]string{"name": ""}}, "")
+		variables, err := environment(Event{
+			Kind: kind, Deadline: time.Now(), SelfTags: map[string]string{"name": ""},
+		}, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,10 @@ func TestEveryProblemIsReportedAtOnce(t *testing.T) {
 	loose := write(t, filepath.Join(dir, "loose.sh"), "#!/bin/sh\n", 0o777)
 	plain := write(t, filepath.Join(dir, "plain.txt"), "#!/bin/sh\n", 0o644)
 	err := checkConfig(Config{
-		Specs: []Spec{everyEvent(loose), everyEvent(filepath.Join(dir, "missing.sh")), everyEvent(plain), everyEvent(script(t, "exit 0"))},
+		Specs: []Spec{
+			everyEvent(loose), everyEvent(filepath.Join(dir, "missing.sh")), everyEvent(plain),
+			everyEvent(script(t, "exit 0")),
+		},
 		Settings: Settings{
 			User: "no-such-user", Writable: []string{filepath.Join(dir, "absent"), plain + "/below"},
 			Timeout: -1, Sandbox: "none",
@@ -27,7 +30,8 @@ func TestEveryProblemIsReportedAtOnce(t *testing.T) {
 		t.Fatal("no error")
 	}
 	for _, want := range []string{
-		loose, "missing.sh", "plain.txt", "no-such-user", filepath.Join(dir, "absent"), "below", "timeout", `"none"`, "no-scratch", "no-home",
+		loose, "missing.sh", "plain.txt", "no-such-user", filepath.Join(dir, "absent"), "below", "timeout", `"none"`,
+		"no-scratch", "no-home",
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in:\n%v", want, err)
@@ -201,7 +205,9 @@ func TestRelativeProgramIsResolvedAtStart(t *testing.T) {
 	t.Chdir(filepath.Dir(program))
 	results := make(chan Result, 1)
 	spec := mustSpec(t, "user=./handler.sh")
-	r := launch(t, Config{Specs: []Spec{spec}, Settings: Settings{Timeout: time.Minute}, OnResult: func(r Result) { results <- r }})
+	r := launch(t, Config{
+		Specs: []Spec{spec}, Settings: Settings{Timeout: time.Minute}, OnResult: func(r Result) { results <- r },
+	})
 	t.Chdir("/")
 	deliver(r, Event{Kind: KindUser, Name: "x"})
 	if got := receive(t, results); got.Stdout.String() != "ran\n" || got.Program != program {
@@ -211,6 +217,8 @@ func TestRelativeProgramIsResolvedAtStart(t *testing.T) {
 
 func TestSelfTestDoesNotRunTheProgram(t *testing.T) {
 	dir := writableFolder(t)
-	launch(t, Config{Specs: []Spec{everyEvent(script(t, "touch "+dir+"/ran"))}, Settings: Settings{Writable: []string{dir}}})
+	launch(t, Config{
+		Specs: []Spec{everyEvent(script(t, "touch "+dir+"/ran"))}, Settings: Settings{Writable: []string{dir}},
+	})
 	isEmpty(t, dir)
 }

@@ -27,7 +27,9 @@ func TestLateEventWarnsForTwoHoursAndIsThenAdvice(t *testing.T) {
 		for _, step := range []struct {
 			pause time.Duration
 			want  problem.Severity
-		}{{2*time.Hour - warningPause, problem.Warning}, {warningPause, problem.Advice}, {21 * time.Hour, problem.Advice}} {
+		}{
+			{2*time.Hour - warningPause, problem.Warning}, {warningPause, problem.Advice}, {21 * time.Hour, problem.Advice},
+		} {
 			h.restart()
 			time.Sleep(step.pause)
 			got := h.engine.Problems(nil)
@@ -76,7 +78,8 @@ func TestProblemsOmitTheCommandLine(t *testing.T) {
 	}
 }
 
-// BenchmarkProblems measures a report with 50,000 undone events. An idle agent pays for a changed table once a minute.
+// BenchmarkProblems measures a report with 50,000 undone events. An idle agent derives its warnings again
+// only once a minute, at the cost of a changed table.
 func BenchmarkProblems(b *testing.B) {
 	en := launch(b, Config{Specs: []Spec{everyEvent("/bin/true")}})
 	missEvent := func(number int) {
@@ -91,7 +94,6 @@ func BenchmarkProblems(b *testing.B) {
 	}
 	b.Run("unchanged", func(b *testing.B) {
 		for b.Loop() {
-			en.Prune()
 			en.Problems(nil)
 		}
 	})

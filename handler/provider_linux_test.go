@@ -23,10 +23,12 @@ func newScriptProvider(t *testing.T, text string, settings Settings, arguments .
 }
 
 func TestProviderGetsItsArgumentsAndNoEvent(t *testing.T) {
-	p := newScriptProvider(t, `echo "$SECGOSSIP_EVENT $SECGOSSIP_SELF_NAME $SECGOSSIP_TAG_ZONE"; echo "$#:$1:$2"; wc -c; id -u`, Settings{}, "--region", "$(id); eu")
+	p := newScriptProvider(t, `echo "$SECGOSSIP_EVENT $SECGOSSIP_SELF_NAME $SECGOSSIP_TAG_ZONE"; `+
+		`echo "$#:$1:$2"; wc -c; id -u`, Settings{}, "--region", "$(id); eu")
 	got := p.Run(t.Context(), "web-1", map[string]string{"zone": "b"})
 	want := "discover web-1 b\n2:--region:$(id); eu\n0\n"
-	if !got.Done() || !strings.HasPrefix(got.Stdout.String(), want) || strings.HasSuffix(got.Stdout.String(), "\n0\n0\n") {
+	if !got.Done() || !strings.HasPrefix(got.Stdout.String(), want) ||
+		strings.HasSuffix(got.Stdout.String(), "\n0\n0\n") {
 		t.Errorf("got %+v with %q, want %q and no root", got, got.Stdout.String(), want)
 	}
 	if filter := (Filter{Kind: kindAny}); (Spec{Filters: []Filter{filter}}).Matches(Event{Kind: kindDiscover}) {

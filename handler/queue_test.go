@@ -48,8 +48,10 @@ func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 	for i := range size {
 		q.pushEvent(Event{LTime: uint64(i), Payload: make([]byte, 1<<10)})
 	}
-	if waiting, overflowing := q.length(); waiting != most || dropped != size-most || !overflowing || q.payloadBytes != q.maxBytes {
-		t.Errorf("%d events of %d bytes wait, %d dropped; want %d and the others dropped", waiting, q.payloadBytes, dropped, most)
+	if waiting, overflowing := q.length(); waiting != most || dropped != size-most || !overflowing ||
+		q.payloadBytes != q.maxBytes {
+		t.Errorf("%d events of %d bytes wait, %d dropped; want %d and the others dropped", waiting, q.payloadBytes,
+			dropped, most)
 	}
 	if e, ok := q.takeOldest(); !ok || e.LTime != size-most {
 		t.Errorf("the oldest is event %d, want %d", e.LTime, size-most)
@@ -67,7 +69,8 @@ func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 		q.pushEvent(Event{LTime: uint64(i), Payload: payload(i)})
 	}
 	if q.memoryBytes > maxPayloadInMemory || q.payloadBytes != most<<20 {
-		t.Errorf("%d bytes are in memory, %d wait; want at most %d, and %d", q.memoryBytes, q.payloadBytes, maxPayloadInMemory, most<<20)
+		t.Errorf("%d bytes are in memory, %d wait; want at most %d, and %d", q.memoryBytes, q.payloadBytes,
+			maxPayloadInMemory, most<<20)
 	}
 	if names, err := os.ReadDir(folder); err != nil || len(names) > 0 {
 		t.Errorf("the file has a name: %v (%v)", names, err)

@@ -34,7 +34,8 @@ func TestRefusedRunFailsWithTheSetting(t *testing.T) {
 			Specs:  []Spec{everyEvent(connectLine(t) + " || " + ending)},
 			Logger: slog.New(slog.NewTextHandler(&log, nil)), OnAnswer: func(a Answer) { answers <- a },
 		}, Event{Kind: KindQuery, Name: "up", EventID: "1", Deadline: time.Now().Add(patience)})
-		if answer := receive(t, answers); answer.Found || answer.Failure != expected || got.formatFailure() != expected {
+		if answer := receive(t, answers); answer.Found || answer.Failure != expected ||
+			got.formatFailure() != expected {
 			t.Errorf("got %+v and the reason %q, expected no answer and %q", answer, got.formatFailure(), expected)
 		}
 		if strings.Contains(fmt.Sprint(got.Notes), refusedAddress) || !strings.Contains(log.String(), refusedAddress) {

@@ -62,7 +62,8 @@ func describeHost(en *Engine) string {
 	var text strings.Builder
 	for _, name := range []string{"copy", "dump", "purge", "deploy", "site"} {
 		for _, run := range slices.Backward(en.Runs(RunFilter{Name: name}).Runs) {
-			fmt.Fprintf(&text, "%s %s %s%s by %s: %s %q", run.JobName, run.Event.KindName(), run.Argument, run.Event.Text,
+			fmt.Fprintf(&text, "%s %s %s%s by %s: %s %q", run.JobName, run.Event.KindName(), run.Argument,
+				run.Event.Text,
 				run.Event.Client, run.State, run.Reason)
 			if run.IsDismissed {
 				text.WriteString(", dismissed")
@@ -82,7 +83,8 @@ func describeHost(en *Engine) string {
 	for _, value := range []Event{releasedDeploy, releasedSite} {
 		progress := en.ValueProgress(value)
 		fmt.Fprintf(&text, "%s: %d completed, text %s, failure %q, next run %s\n",
-			value.Name, progress.Completed, progress.Text, progress.Failure, progress.NextRun.UTC().Format(time.TimeOnly))
+			value.Name, progress.Completed, progress.Text, progress.Failure,
+			progress.NextRun.UTC().Format(time.TimeOnly))
 	}
 	return text.String()
 }
@@ -124,7 +126,8 @@ func TestFilesOfTheLastReleaseOpenWhole(t *testing.T) {
 				d, scripts := newDisk(t), folder(t)
 				restoreFiles := func(names ...string) {
 					for _, name := range names {
-						content := strings.ReplaceAll(read(t, "testdata/1c6d6724/"+name), "/etc/secgossip/handlers", scripts)
+						content := strings.ReplaceAll(read(t, "testdata/1c6d6724/"+name), "/etc/secgossip/handlers",
+							scripts)
 						write(t, filepath.Join(d.folder, name), content, 0o600)
 					}
 				}

@@ -82,7 +82,8 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
-	text := fmt.Sprintf("echo begin $SERF_USER_LTIME >> %s/order; until [ -e %[1]s/go ]; do sleep 0.01; done; echo end $SERF_USER_LTIME >> %[1]s/order", dir)
+	text := fmt.Sprintf("echo begin $SERF_USER_LTIME >> %s/order; until [ -e %[1]s/go ]; do sleep 0.01; done; "+
+		"echo end $SERF_USER_LTIME >> %[1]s/order", dir)
 	before := everyEvent(script(t, text))
 	before.Name, before.Settings.Writable = "deploy", []string{dir}
 	after := before
@@ -137,7 +138,10 @@ func TestRunOfARemovedJobIsNotCutShort(t *testing.T) {
 // Two handlers write to one file, and a reload comes while the first one runs.
 func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 	fixture.SkipIfShort(t)
-	first := Spec{Name: "first", Filters: []Filter{{KindUser, "first"}}, Program: "until [ -e %[1]s/go ]; do sleep 0.01; done; echo first >> %[1]s/order"}
+	first := Spec{
+		Name: "first", Filters: []Filter{{KindUser, "first"}},
+		Program: "until [ -e %[1]s/go ]; do sleep 0.01; done; echo first >> %[1]s/order",
+	}
 	second := Spec{Name: "second", Filters: []Filter{{KindUser, "second"}}, Program: "echo second >> %[1]s/order"}
 	changed := first
 	changed.Settings.Timeout = time.Minute
@@ -158,7 +162,10 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 			}
 			other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 			ended := make(chan string, 10)
-			r := launch(t, Config{Specs: append(in(first, second), other), OnResult: func(r Result) { ended <- r.Event.formatKindAndName() }})
+			r := launch(t, Config{
+				Specs:    append(in(first, second), other),
+				OnResult: func(r Result) { ended <- r.Event.formatKindAndName() },
+			})
 			deliver(r, Event{Kind: KindUser, Name: "first"})
 			waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 			reload(t, r, append(in(after...), other)...)
@@ -181,7 +188,10 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
 	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
-	spec := Spec{Name: "deploy", Filters: []Filter{{Kind: KindUser}}, Program: "touch " + dir + "/$SERF_USER_EVENT; until [ -e " + dir + "/go ]; do sleep 0.01; done"}
+	spec := Spec{
+		Name: "deploy", Filters: []Filter{{Kind: KindUser}},
+		Program: "touch " + dir + "/$SERF_USER_EVENT; until [ -e " + dir + "/go ]; do sleep 0.01; done",
+	}
 	spec.Settings.Writable = []string{dir}
 	other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 	r := launch(t, Config{Specs: []Spec{other, spec}})
@@ -225,7 +235,9 @@ func TestRunsKeepTheirHandlerWhenNumbersChange(t *testing.T) {
 // the queue and the counters.
 func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	dir := writableFolder(t)
-	spec := Spec{Filters: []Filter{{KindUser, "deploy"}}, Program: "until [ -e " + dir + "/go ]; do sleep 0.01; done; exit 1"}
+	spec := Spec{
+		Filters: []Filter{{KindUser, "deploy"}}, Program: "until [ -e " + dir + "/go ]; do sleep 0.01; done; exit 1",
+	}
 	spec.Settings.Writable, spec.Settings.Queue = []string{dir}, 2
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
@@ -237,7 +249,8 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	}
 	former := r.Stats()[0]
 	spec.Program = "echo second"
-	if got := reload(t, r, spec); !slices.Equal(got.Changed, []string{"user:deploy=echo second"}) || len(got.Added)+len(got.Removed) > 0 {
+	if got := reload(t, r, spec); !slices.Equal(got.Changed, []string{"user:deploy=echo second"}) ||
+		len(got.Added)+len(got.Removed) > 0 {
 		t.Errorf("got %+v, want one that was changed", got)
 	}
 	if got := r.Stats()[0]; got.Waiting != 2 || got.Dropped != 1 || !got.Last.Equal(former.Last) {
@@ -282,7 +295,8 @@ func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 		{"deploy@user=/a", "other@user=/a", []int{0}},
 		{"deploy@user=/a", "other@user=/b user=/b", []int{0, -1}},
 	} {
-		before, now := mapSlice(parseJobs(t, test.before), Spec.identify), mapSlice(parseJobs(t, test.now), Spec.identify)
+		before, now := mapSlice(parseJobs(t, test.before), Spec.identify), mapSlice(parseJobs(t, test.now),
+			Spec.identify)
 		got := slices.Repeat([]int{-1}, len(now))
 		for predecessor, successor := range runlog.FindSuccessors(before, now) {
 			if successor >= 0 {

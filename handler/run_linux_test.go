@@ -24,7 +24,8 @@ func TestHandlerGetsItsEventAndReportsBack(t *testing.T) {
 	event := Event{Kind: KindUser, Name: "deploy", LTime: 42, Payload: []byte("v1.2"), Principal: "ops"}
 	r := runOnce(t, program, Settings{}, event)
 	if r.ExitCode != 7 || !r.Started || r.Err != nil || r.Done() {
-		t.Errorf("exit code %d, started %v, err %v, done %v, want 7, true, nil, false", r.ExitCode, r.Started, r.Err, r.Done())
+		t.Errorf("exit code %d, started %v, err %v, done %v, want 7, true, nil, false", r.ExitCode, r.Started, r.Err,
+			r.Done())
 	}
 	if got, want := r.Stdout.String(), "event user deploy 42 from ops\nv1.2\n"; got != want {
 		t.Errorf("stdout %q, want %q", got, want)
@@ -38,7 +39,9 @@ func TestHandlerGetsItsEventAndReportsBack(t *testing.T) {
 }
 
 func TestAnswerToAQueryIsStandardOutputAlone(t *testing.T) {
-	r := runOnce(t, install(t, "testdata/answer.sh"), Settings{}, Event{Kind: KindQuery, Name: "load", Payload: []byte("now")})
+	r := runOnce(t, install(t, "testdata/answer.sh"), Settings{}, Event{
+		Kind: KindQuery, Name: "load", Payload: []byte("now"),
+	})
 	if got := string(r.Stdout.Bytes()); !r.Done() || got != "load=now" {
 		t.Errorf("answer %q, done %v (%v, stderr %q), want %q, true", got, r.Done(), r.Err, r.Stderr, "load=now")
 	}
@@ -47,7 +50,9 @@ func TestAnswerToAQueryIsStandardOutputAlone(t *testing.T) {
 // Opening /dev/stdin checks the owner of the pipe. A handler of another user would be refused if root still
 // owned the pipe.
 func TestStreamsCanBeOpenedAgainByName(t *testing.T) {
-	r := runOnce(t, install(t, "testdata/streams.sh"), Settings{}, Event{Kind: KindUser, Name: "x", Payload: []byte("payload")})
+	r := runOnce(t, install(t, "testdata/streams.sh"), Settings{}, Event{
+		Kind: KindUser, Name: "x", Payload: []byte("payload"),
+	})
 	if got, want := r.Stdout.String(), "payload\nto standard output\n"; got != want {
 		t.Errorf("stdout %q, want %q", got, want)
 	}
@@ -105,7 +110,8 @@ func TestHangingHandlerDelaysNoOtherHandler(t *testing.T) {
 	}
 	stats := r.Stats()[0]
 	if stats.Waiting != 64 || stats.Dropped != flood+1-64 || stats.Runs != 0 {
-		t.Errorf("waiting %d, dropped %d, runs %d, want 64, %d, 0", stats.Waiting, stats.Dropped, stats.Runs, flood+1-64)
+		t.Errorf("waiting %d, dropped %d, runs %d, want 64, %d, 0", stats.Waiting, stats.Dropped, stats.Runs,
+			flood+1-64)
 	}
 }
 
@@ -126,7 +132,8 @@ func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 	for i := range events {
 		got := receive(t, results)
 		if !got.Done() || got.Event.LTime != uint64(i) {
-			t.Fatalf("run %d is of event %d: exit %d, err %v, %s", i, got.Event.LTime, got.ExitCode, got.Err, got.Stderr)
+			t.Fatalf("run %d is of event %d: exit %d, err %v, %s", i, got.Event.LTime, got.ExitCode, got.Err,
+				got.Stderr)
 		}
 	}
 	if history := listFinishedRuns(r); len(history) != events || history[0].Event.LTime != 0 {
@@ -212,7 +219,8 @@ func TestHandlerEndsWithItsAgent(t *testing.T) {
 		text, _ := os.ReadFile(dir + "/pid")
 		return strings.HasSuffix(string(text), "\n")
 	})
-	waitUntil(t, "the handler is found", func() bool { return countProcesses(t, scratch) > 0 }) // it is briefly invisible during the exec
+	// It is briefly invisible during the exec.
+	waitUntil(t, "the handler is found", func() bool { return countProcesses(t, scratch) > 0 })
 	if err := agent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +299,8 @@ func TestForgottenShimMainDoesNotRecurse(t *testing.T) {
 	args := os.Args
 	t.Cleanup(func() { os.Args = args })
 	os.Args = []string{shimName}
-	if _, err := New(Config{Specs: []Spec{everyEvent("/bin/sh")}}); err == nil || !strings.Contains(err.Error(), "ShimMain") {
+	if _, err := New(Config{Specs: []Spec{everyEvent("/bin/sh")}}); err == nil ||
+		!strings.Contains(err.Error(), "ShimMain") {
 		t.Errorf("got %v, want that ShimMain is missing", err)
 	}
 }

@@ -61,7 +61,8 @@ func (en *Engine) Runs(filter RunFilter) (list RunList) {
 		runs, list.OmittedCount = runlog.KeepRecent(table.List(func(run runlog.Run) bool {
 			return isListed(run) && isSelected(run)
 		}))
-		list.Jobs = slices.DeleteFunc(en.listSelectedJobsLocked(filter.Name), func(s Spec) bool { return !s.hasHistory() })
+		list.Jobs = en.listSelectedJobsLocked(filter.Name)
+		list.Jobs = slices.DeleteFunc(list.Jobs, func(s Spec) bool { return !s.handlesEventsOrValues() })
 	}
 	hasRun, hasUndone := make(map[string]bool), make(map[string]bool)
 	for _, row := range runs {
@@ -77,7 +78,7 @@ func (en *Engine) Runs(filter RunFilter) (list RunList) {
 	return list
 }
 
-// isListed reports whether a run belongs into the list of a job. A value that was dropped from a queue is queued again
+// isListed reports whether a run belongs in the list of a job. A value that was dropped from a queue is queued again
 // or is outdated, so it counts only if the job has refused it.
 func isListed(run runlog.Run) bool {
 	if run.Event.IsValue() {
@@ -113,7 +114,8 @@ func (en *Engine) FindEvent(id string, mustSync bool) *EventRecord {
 }
 
 func (en *Engine) describeRunLocked(row runlog.Run) Run {
-	run := Run{Run: row.AfterRestart(), JobName: row.Name(), Number: RemovedJob, IsOutOfOrder: en.isOutOfOrderLocked(row)}
+	run := Run{Run: row.AfterRestart(), JobName: row.Name(), Number: RemovedJob}
+	run.IsOutOfOrder = en.isOutOfOrderLocked(row)
 	run.IsUndone = row.IsUndone && !row.Event.IsValue() // the job retries a value by itself
 	run.IsAction = strings.HasPrefix(row.Key, actionPrefix)
 	w := en.findSuccessorLocked(row)
@@ -122,7 +124,9 @@ func (en *Engine) describeRunLocked(row runlog.Run) Run {
 	}
 	run.JobName, run.Number = cmp.Or(run.JobName, w.spec.Label()), int(w.number.Load())
 	if w.key() == row.Key { // the settings of another job must not reveal this run
-		run.IsAction, run.TakesVersion, run.ShowsOutput = w.spec.isAction(), w.spec.takesVersion(), w.spec.Settings.ShowOutput
+		run.IsAction = w.spec.isAction()
+		run.TakesVersion = w.spec.takesVersion()
+		run.ShowsOutput = w.spec.Settings.ShowOutput
 	}
 	if run.Output != nil && run.Output.Program == "" { // the file of failures has no command lines
 		output := *run.Output
@@ -167,8 +171,8 @@ func (s Spec) isSelectedByName(name string) bool {
 		s.Matches(Event{Kind: KindValue, Name: name})
 }
 
-// hasHistory reports whether s handles events or values.
-func (s Spec) hasHistory() bool {
+// handlesEventsOrValues reports whether a filter of s matches user events or values.
+func (s Spec) handlesEventsOrValues() bool {
 	return slices.ContainsFunc(s.Filters, func(f Filter) bool {
 		return f.Kind == kindAny || f.Kind == KindUser || f.Kind == KindValue
 	})

@@ -9,8 +9,12 @@ func TestHandlersThatAreConfinedAlikeShareASelfTest(t *testing.T) {
 	for _, name := range []string{"/a", "/b"} {
 		write(t, dir+name, "#!/bin/sh\n", 0o755)
 	}
-	alike := []Spec{{Program: dir + "/a"}, {Program: dir + "/b"}, {Program: dir + "/a", Settings: Settings{Idempotent: true, Queue: 5}}}
-	others := []Spec{{Program: dir + "/a", Settings: Settings{Network: true}}, {Program: "/bin/true"}, {Program: dir + "/a", Settings: Settings{Writable: []string{writableFolder(t)}}}}
+	alike := []Spec{
+		{Program: dir + "/a"}, {Program: dir + "/b"}, {Program: dir + "/a", Settings: Settings{Idempotent: true, Queue: 5}},
+	}
+	others := []Spec{
+		{Program: dir + "/a", Settings: Settings{Network: true}}, {Program: "/bin/true"}, {Program: dir + "/a", Settings: Settings{Writable: []string{writableFolder(t)}}},
+	}
 	config, err := Config{Specs: append(alike, others...), ScratchRoot: folder(t)}.withDefaults()
 	if err != nil {
 		t.Fatal(err)

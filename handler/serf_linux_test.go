@@ -41,12 +41,16 @@ func TestHandlersForSerf(t *testing.T) {
 			for file, text := range row.files {
 				write(t, filepath.Join(dir, file), place(text), 0o755)
 			}
-			config := Config{Specs: []Spec{mustSpec(t, place(row.handler))}, Settings: Settings{Writable: []string{out}}}
+			config := Config{
+				Specs: []Spec{mustSpec(t, place(row.handler))}, Settings: Settings{Writable: []string{out}},
+			}
 			got := runConfig(t, config, row.event)
 			if !got.Done() || row.output != "" && got.Stdout.String() != place(row.output) {
-				t.Errorf("exit %d, %v, output %q, %s, want 0 and %q", got.ExitCode, got.Err, got.Stdout, got.Stderr, row.output)
+				t.Errorf("exit %d, %v, output %q, %s, want 0 and %q", got.ExitCode, got.Err, got.Stdout, got.Stderr,
+					row.output)
 			}
-			if text, err := os.ReadFile(filepath.Join(out, "file")); row.file != "" && (err != nil || string(text) != row.file) {
+			if text, err := os.ReadFile(filepath.Join(out, "file")); row.file != "" &&
+				(err != nil || string(text) != row.file) {
 				t.Errorf("it has written %q, %v, want %q", text, err, row.file)
 			}
 		})
@@ -104,15 +108,18 @@ func TestShellExecutesNothingOfAnEvent(t *testing.T) {
 	out := writableFolder(t)
 	var tags = make(map[string]string)
 	var payload string
-	for i, text := range []string{"$(touch OUT/x)", "`touch OUT/x`", "; touch OUT/x", "' ; touch OUT/x ; '", "\"; touch OUT/x; \"", "() { :; }; touch OUT/x", "| touch OUT/x", "-c touch OUT/x"} {
+	for i, text := range []string{"$(touch OUT/x)", "`touch OUT/x`", "; touch OUT/x", "' ; touch OUT/x ; '",
+		"\"; touch OUT/x; \"", "() { :; }; touch OUT/x", "| touch OUT/x", "-c touch OUT/x"} {
 		text = strings.ReplaceAll(text, "OUT", out)
 		tags[string(rune('a'+i))] = text
 		payload += text + "\n"
 	}
-	line := "cat; echo $SERF_TAG_A $SERF_TAG_B $SERF_TAG_C $SERF_TAG_D $SERF_TAG_E; printf '%s\\n' \"$SERF_TAG_F\" \"$SERF_TAG_G\" $SERF_TAG_H"
+	line := "cat; echo $SERF_TAG_A $SERF_TAG_B $SERF_TAG_C $SERF_TAG_D $SERF_TAG_E; " +
+		"printf '%s\\n' \"$SERF_TAG_F\" \"$SERF_TAG_G\" $SERF_TAG_H"
 	got := runConfig(t, Config{Specs: []Spec{everyEvent(line)}, Settings: Settings{Writable: []string{out}}},
 		Event{Kind: KindUser, Name: "x", Payload: []byte(payload), SelfTags: tags})
-	if !got.Done() || !strings.HasPrefix(got.Stdout.String(), payload) || !strings.Contains(got.Stdout.String(), tags["a"]+" "+tags["b"]) {
+	if !got.Done() || !strings.HasPrefix(got.Stdout.String(), payload) ||
+		!strings.Contains(got.Stdout.String(), tags["a"]+" "+tags["b"]) {
 		t.Errorf("exit %d, %v, output %q, %s", got.ExitCode, got.Err, got.Stdout, got.Stderr)
 	}
 	isEmpty(t, out)
@@ -125,7 +132,9 @@ func TestRunReadsTheCurrentMembers(t *testing.T) {
 		now := "before"
 		results := make(chan Result, 1)
 		r := launch(t, Config{
-			Specs: []Spec{everyEvent(`cat "$SECGOSSIP_MEMBERS"; echo x >> "$SECGOSSIP_MEMBERS"; rm -f "$SECGOSSIP_MEMBERS"; ls "$HOME"`)}, Settings: Settings{Input: form},
+			Specs: []Spec{everyEvent(`cat "$SECGOSSIP_MEMBERS"; echo x >> "$SECGOSSIP_MEMBERS"; ` +
+				`rm -f "$SECGOSSIP_MEMBERS"; ls "$HOME"`)},
+			Settings: Settings{Input: form},
 			Members:  func() []byte { return []byte(now) },
 			OnResult: func(r Result) { results <- r },
 		})
@@ -162,17 +171,22 @@ func TestHandlerWithAClientFindsItsHome(t *testing.T) {
 	write(t, filepath.Join(own, "client/token"), "token", 0o644)
 	for _, readable := range [][]string{nil, {folder(t)}} {
 		got := runConfig(t, Config{
-			Specs: []Spec{everyEvent(`cat "$SECGOSSIP_HOME/client/token"; echo " $SERF_RPC_ADDR"`)}, Settings: Settings{Client: own, Readable: readable},
-			Agent: "127.0.0.1:7373",
+			Specs:    []Spec{everyEvent(`cat "$SECGOSSIP_HOME/client/token"; echo " $SERF_RPC_ADDR"`)},
+			Settings: Settings{Client: own, Readable: readable},
+			Agent:    "127.0.0.1:7373",
 		}, Event{Kind: KindUser, Name: "x"})
 		if got.Stdout.String() != "token 127.0.0.1:7373\n" {
 			t.Errorf("readable %q: got %q, %v, %s", readable, got.Stdout, got.Err, got.Stderr)
 		}
 	}
 	for client, want := range map[string]string{
-		secret + "/client": "the agent's private files", filepath.Dir(secret): "the agent's private files", own + "/client": "pki issue client", "/nowhere": "no such file",
+		secret + "/client": "the agent's private files", filepath.Dir(secret): "the agent's private files",
+		own + "/client": "pki issue client", "/nowhere": "no such file",
 	} {
-		err := checkConfig(Config{Specs: []Spec{everyEvent("true")}, Settings: Settings{Client: client}, Private: []string{secret}, ScratchRoot: folder(t)})
+		err := checkConfig(Config{
+			Specs: []Spec{everyEvent("true")}, Settings: Settings{Client: client}, Private: []string{secret},
+			ScratchRoot: folder(t),
+		})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("client %s: %v, want %q", client, err, want)
 		}

@@ -16,7 +16,8 @@ func TestLimitsAreThoseOfTheHandler(t *testing.T) {
 	skipIfShort(t)
 	program := script(t, "ulimit -Hf; ulimit -Hd")
 	for _, own := range []Settings{{FileSize: 1 << 20, Memory: 512 << 20}, {FileSize: 32 << 20, Memory: 128 << 20}} {
-		r := runConfig(t, Config{Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}}}, Event{Kind: KindUser, Name: "x"})
+		r := runConfig(t, Config{Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}}},
+			Event{Kind: KindUser, Name: "x"})
 		want := fmt.Sprintf("%d\n%d\n", own.FileSize/512, own.Memory/1024) // ulimit prints blocks and KiB
 		if sandbox.RaceDetector {
 			want, _, _ = strings.Cut(want, "\n")
@@ -34,7 +35,9 @@ func TestHandlerReadsOnlyItsReadablePaths(t *testing.T) {
 	other := write(t, filepath.Join(dir, "other"), "other\n", 0o644)
 	program := script(t, "cat "+named+" "+other+" 2>/dev/null; exit 0")
 	run := func(own Settings) string {
-		return runConfig(t, Config{Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}}},
+		return runConfig(t, Config{
+			Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}},
+		},
 			Event{Kind: KindUser, Name: "x"}).Stdout.String()
 	}
 	if got := run(Settings{}); got != "named\nother\n" {
@@ -53,7 +56,8 @@ func TestPrivateFileCannotBeMadeReadable(t *testing.T) {
 	for _, path := range []string{key, private, filepath.Join(private, "absent")} {
 		spec := everyEvent(script(t, "exit 0"))
 		spec.Settings.Readable = []string{path}
-		if err := checkConfig(Config{Specs: []Spec{spec}, Private: []string{private}, ScratchRoot: folder(t)}); err == nil {
+		if err := checkConfig(Config{Specs: []Spec{spec}, Private: []string{private},
+			ScratchRoot: folder(t)}); err == nil {
 			t.Errorf("%s was made readable", path)
 		}
 	}
@@ -92,7 +96,8 @@ func TestNetworkSettingControlsConnections(t *testing.T) {
 	}
 	defer listener.Close()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	program := write(t, filepath.Join(folder(t), "connect"), "#!"+bash+"\nexec 3<>/dev/tcp/127.0.0.1/"+port+" && echo connected\n", 0o755)
+	program := write(t, filepath.Join(folder(t), "connect"),
+		"#!"+bash+"\nexec 3<>/dev/tcp/127.0.0.1/"+port+" && echo connected\n", 0o755)
 	for _, network := range []bool{false, true} {
 		spec := everyEvent(program)
 		spec.Settings.Network = network

@@ -19,8 +19,10 @@ func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 		Specs: []Spec{
 			{Program: "/x"},
 			{Program: "/y", Name: "y", Settings: Settings{
-				User: "own", Writable: []string{"/b"}, Readable: []string{"/c"}, Network: true, Client: "/d", Timeout: time.Second, Concurrency: 2,
-				Queue: 3, Memory: 64 << 20, Processes: 5, OpenFiles: 100, FileSize: 1 << 20, ScratchSize: 2 << 20, Input: InputJSON, Idempotent: true, Sandbox: Strict,
+				User: "own", Writable: []string{"/b"}, Readable: []string{"/c"}, Network: true, Client: "/d",
+				Timeout: time.Second, Concurrency: 2,
+				Queue: 3, Memory: 64 << 20, Processes: 5, OpenFiles: 100, FileSize: 1 << 20, ScratchSize: 2 << 20,
+				Input: InputJSON, Idempotent: true, Sandbox: Strict,
 			}},
 		},
 	}.withDefaults()
@@ -29,14 +31,17 @@ func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 	}
 	want := []Settings{
 		{
-			User: "all", Writable: []string{"/a"}, Readable: []string{}, Timeout: time.Minute, Concurrency: 1, Queue: DefaultQueue,
+			User: "all", Writable: []string{"/a"}, Readable: []string{}, Timeout: time.Minute, Concurrency: 1,
+			Queue:  DefaultQueue,
 			Memory: quarterOfHostMemory(DefaultMemory), Processes: DefaultProcesses, FileSize: DefaultFileSize,
 			OpenFiles:   int(min(DefaultOpenFiles, sandbox.OpenFilesAllowed())),
 			ScratchSize: quarterOfHostMemory(DefaultScratchSize), Input: InputSerf, Sandbox: Reduced,
 		},
 		{
-			User: "own", Writable: []string{"/a", "/b"}, Readable: []string{"/c"}, Network: true, Client: "/d", Timeout: time.Second, Concurrency: 2,
-			Queue: 3, Memory: 64 << 20, Processes: 5, OpenFiles: 100, FileSize: 1 << 20, ScratchSize: 2 << 20, Input: InputJSON, Idempotent: true, Sandbox: Strict,
+			User: "own", Writable: []string{"/a", "/b"}, Readable: []string{"/c"}, Network: true, Client: "/d",
+			Timeout: time.Second, Concurrency: 2,
+			Queue: 3, Memory: 64 << 20, Processes: 5, OpenFiles: 100, FileSize: 1 << 20, ScratchSize: 2 << 20,
+			Input: InputJSON, Idempotent: true, Sandbox: Strict,
 		},
 	}
 	for i, spec := range got.Specs {
@@ -73,7 +78,8 @@ func TestOnlyAnActionMayRunFor48Hours(t *testing.T) {
 
 func TestAllInvalidSettingsAreReported(t *testing.T) {
 	err := Settings{
-		Timeout: 2 * time.Hour, Concurrency: 33, Queue: 1000001, Memory: 1, Processes: -1, OpenFiles: 1, FileSize: 1, ScratchSize: 1, Input: "xml", Sandbox: "off",
+		Timeout: 2 * time.Hour, Concurrency: 33, Queue: 1000001, Memory: 1, Processes: -1, OpenFiles: 1, FileSize: 1,
+		ScratchSize: 1, Input: "xml", Sandbox: "off",
 	}.Check()
 	if err == nil {
 		t.Fatal("got no error")
@@ -85,7 +91,8 @@ func TestAllInvalidSettingsAreReported(t *testing.T) {
 			t.Errorf("%q is missing in:\n%v", want, err)
 		}
 	}
-	if _, err := (Config{Specs: []Spec{{Program: "/x", Name: "a"}, {Program: "/y", Name: "a"}}}).withDefaults(); err == nil {
+	if _, err := (Config{Specs: []Spec{{Program: "/x", Name: "a"},
+		{Program: "/y", Name: "a"}}}).withDefaults(); err == nil {
 		t.Error("two handlers of one name were accepted")
 	}
 }
@@ -93,7 +100,8 @@ func TestAllInvalidSettingsAreReported(t *testing.T) {
 // An image made FROM scratch has no shell.
 func TestCommandLineWithoutAShellNamesTheFix(t *testing.T) {
 	missing := fmt.Errorf("open /bin: %w", fs.ErrNotExist)
-	if err := explainMissingShell("backup", missing); !errors.Is(err, missing) || !strings.Contains(err.Error(), "; fix: specify only the program's path") {
+	if err := explainMissingShell("backup", missing); !errors.Is(err, missing) ||
+		!strings.Contains(err.Error(), "; fix: specify only the program's path") {
 		t.Errorf("got %v", err)
 	}
 	if other := errors.New("another"); explainMissingShell("backup", other) != other {

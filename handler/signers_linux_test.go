@@ -66,7 +66,8 @@ func TestUnlistedKeyNeitherRunsNorCancels(t *testing.T) {
 	run := p.jobs[0].active.listRuns()[0]
 	deliver(p.Engine, *signedBy(otherKey, deployEvent("evil", 2)))
 	if len(p.refusals) != 1 || run.ctx.Err() != nil || p.Stats()[0].Waiting > 0 {
-		t.Fatalf("got %d refusals, the run's error %v and %+v; want only a refusal", len(p.refusals), run.ctx.Err(), p.Stats())
+		t.Fatalf("got %d refusals, the run's error %v and %+v; want only a refusal", len(p.refusals), run.ctx.Err(),
+			p.Stats())
 	}
 }
 

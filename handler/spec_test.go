@@ -109,7 +109,8 @@ func TestEventsMatchByKindAndName(t *testing.T) {
 }
 
 func FuzzParsedSpecPrintsAndParsesAsItself(f *testing.F) {
-	for _, seed := range []string{"x", "=x", "*=a=b", "user:a,query:,member-join=./x y", "a=b", "user:=x", ",=", "\xff=\xff", "user:\xff=\xff"} {
+	for _, seed := range []string{"x", "=x", "*=a=b", "user:a,query:,member-join=./x y", "a=b", "user:=x", ",=",
+		"\xff=\xff", "user:\xff=\xff"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -69,7 +69,8 @@ func TestValueThatOutlivesItsAgentDoesNotRunAgain(t *testing.T) {
 			t.Errorf("%s: got %+v, expected a success with a note about the output", name, got)
 		}
 		history := slices.DeleteFunc(listHistory(r, "job"), func(run Run) bool { return run.Key != "actions/job" })
-		if got := r.ValueProgress(value); got.Completed != completed || len(history) != 1 || history[0].State != outcome.Done {
+		if got := r.ValueProgress(value); got.Completed != completed || len(history) != 1 ||
+			history[0].State != outcome.Done {
 			t.Errorf("%s: got %+v and the history %+v, expected one successful run", name, got, history)
 		}
 	}

@@ -1,7 +1,7 @@
-// Package reconcile decides when a handler runs for a value. A value is a named text that all hosts store.
+// Package reconcile decides when a job runs for a value. A value is a named text that all hosts store.
 //
-// A handler has completed a value if its run for that value succeeded. Each handler has a Tracker, which allows one
-// run at a time until the handler has completed the current value. The Tracker waits longer after each failure. It
+// A job has completed a value if its run for that value succeeded. Each job has a Tracker, which allows one
+// run at a time until the job has completed the current value. The Tracker waits longer after each failure. It
 // never allows a run for a value that is older than a completed value or a completed event of that name. The package
 // reads no clock and starts no program, so that tests can drive it in virtual time.
 package reconcile
@@ -26,7 +26,7 @@ const (
 	maxNames = 512
 )
 
-// Value identifies one version of a named value and the handler program that runs for it. It does not hold
+// Value identifies one version of a named value and the job program that runs for it. It does not hold
 // the text. If the program changes, the value counts as not completed.
 type Value struct {
 	Name   string
@@ -36,7 +36,7 @@ type Value struct {
 	Program string `json:",omitempty"` // empty in the records of earlier releases
 }
 
-// Record is the part of a handler's progress that must survive a restart.
+// Record is the part of a job's progress that must survive a restart.
 type Record struct {
 	Value        // the latest completed value
 	Text  []byte // first 512 bytes of the input of the latest successful run, which may have been for an event
@@ -56,7 +56,7 @@ type Record struct {
 	Retry Retry `json:",omitzero"`
 }
 
-// Stop describes a value for which the handler must not run again.
+// Stop describes a value for which the job must not run again.
 type Stop struct{ ValueID, Client string }
 
 // FailedRun describes a run for a value or an event that has started and failed.
@@ -65,7 +65,7 @@ type FailedRun struct {
 	Reason string
 }
 
-// Progress holds the state of one handler for one value name: the completed version, the current version and the
+// Progress holds the state of one job for one value name: the completed version, the current version and the
 // next retry.
 type Progress struct {
 	Record
@@ -105,10 +105,10 @@ func (p *Progress) longestPause() time.Duration {
 // when it signs a value again.
 func (p Progress) HasCompleted(v Value) bool { return p.ID == v.ID && p.Program == v.Program }
 
-// IsStopped reports whether a client has stopped the handler for v.
+// IsStopped reports whether a client has stopped the job for v.
 func (p Progress) IsStopped(v Value) bool { return p.Stop.ValueID == v.ID && v.ID != "" }
 
-// Tracker holds the progress of one handler. The zero value is ready for use. It is safe for concurrent use.
+// Tracker holds the progress of one job. The zero value is ready for use. It is safe for concurrent use.
 type Tracker struct {
 	mu     sync.Mutex
 	byName map[string]*Progress
@@ -132,8 +132,8 @@ func (t *Tracker) progressLocked(name string) *Progress {
 
 func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
 
-// ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run.
-// If the handler waits after a failure, ClaimRun returns the time at which to call it again.
+// ClaimRun reports whether the job must run for the present value now. The caller then calls EndRun after the run.
+// If the job waits after a failure, ClaimRun returns the time at which to call it again.
 func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,7 +143,8 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	case p.IsBusy || p.isSuspended || !p.NeedsRun(present, now):
 		return false, time.Time{}
 	case outcome.IsPlausiblyNewer(p.Number, present.Number, now),
-		p.ID != "" && p.ID < present.ID && outcome.IsPlausiblyNewer(p.Number+1, present.Number, now): // the lower id wins a tie
+		// The lower id wins a tie.
+		p.ID != "" && p.ID < present.ID && outcome.IsPlausiblyNewer(p.Number+1, present.Number, now):
 		p.Failure = "this host has completed a later value"
 		return false, time.Time{}
 	case now.Before(p.NextRun):
@@ -153,7 +154,7 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	return true, time.Time{}
 }
 
-// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the handler completed the
+// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the job completed the
 // value.
 func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
 	t.mu.Lock()
@@ -179,7 +180,7 @@ func (t *Tracker) SuspendRetries(v Value) {
 	}
 }
 
-// StopValue prevents further runs for v. It reports whether the handler still had to run for v.
+// StopValue prevents further runs for v. It reports whether the job still had to run for v.
 func (t *Tracker) StopValue(v Value, client string, now time.Time) (wasDue bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -191,7 +192,7 @@ func (t *Tracker) StopValue(v Value, client string, now time.Time) (wasDue bool)
 	return true
 }
 
-// NeedsRun reports whether the handler is running for v, or will run for it.
+// NeedsRun reports whether the job is running for v, or will run for it.
 func (p Progress) NeedsRun(v Value, now time.Time) bool {
 	return !p.HasCompleted(v) && !p.IsOvertaken(v, now) && !p.IsStopped(v)
 }
@@ -231,7 +232,8 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
-	return p != nil && (outcome.IsPlausiblyNewer(p.Number, ltime, now) || outcome.IsPlausiblyNewer(p.CurrentValue.Number, ltime, now))
+	return p != nil &&
+		(outcome.IsPlausiblyNewer(p.Number, ltime, now) || outcome.IsPlausiblyNewer(p.CurrentValue.Number, ltime, now))
 }
 
 // NoteFailedRun records that a run for a value or an event of this name has started and failed.
@@ -243,7 +245,7 @@ func (t *Tracker) NoteFailedRun(name string, input []byte, reason string) {
 
 func copyText(input []byte) []byte { return slices.Clone(input[:min(len(input), outcome.MaxInput)]) }
 
-// Progress returns the handler's state for the named value.
+// Progress returns the job's state for the named value.
 func (t *Tracker) Progress(name string) Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 )
 
-// One handler usually serves both the events and the value of a name. On each host, a completed event
+// One job usually serves both the events and the value of a name. On each host, a completed event
 // overrides all earlier values if its payload is a valid value text. The retry of a value therefore cannot
 // undo a rollback that an event has made. A rollout also runs only once per host, although it fires events
 // and then stores a value with an earlier number. Such an event also overrides earlier events with another text, so
@@ -19,13 +19,13 @@ type Event struct {
 	Text  []byte
 }
 
-// IsOvertaken reports whether the program of v has succeeded for a later event. The handler must not run for v then.
+// IsOvertaken reports whether the program of v has succeeded for a later event. The job must not run for v then.
 func (p Progress) IsOvertaken(v Value, now time.Time) bool {
 	return p.Program == v.Program && outcome.IsPlausiblyNewer(p.LaterEvent.LTime, v.Number, now)
 }
 
 // HasLaterText reports whether a run has succeeded for another text with a higher Lamport time than an event. The
-// handler must not run for that event then.
+// job must not run for that event then.
 func (p Progress) HasLaterText(ltime uint64, payload []byte, now time.Time) bool {
 	return p.LaterEvent.Replaces(ltime, payload, now)
 }

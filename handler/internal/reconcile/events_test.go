@@ -86,7 +86,8 @@ func TestLateEventWithAnotherTextReopensTheValue(t *testing.T) {
 	now, tracker := time.Now(), new(Tracker)
 	tracker.NoteEvent("deploy", "", release(5).Number, []byte("new"), "", now)
 	tracker.NoteEvent("deploy", "", release(1).Number, []byte("old"), "", now)
-	if p := tracker.Progress("deploy"); p.IsCompletedByEvent(release(4), []byte("new"), now) || p.IsOvertaken(release(4), now) {
+	if p := tracker.Progress("deploy"); p.IsCompletedByEvent(release(4), []byte("new"), now) ||
+		p.IsOvertaken(release(4), now) {
 		t.Errorf("the value does not run: %+v", p)
 	}
 }

@@ -44,7 +44,7 @@ func (t *Tracker) NoteEnd(name string, end time.Time) (isLatest bool) {
 	return isLatest
 }
 
-// ResumeRun marks the handler as busy, because its run for v has outlived the previous agent.
+// ResumeRun marks the job as busy, because its run for v has outlived the previous agent.
 func (t *Tracker) ResumeRun(v Value) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -33,7 +33,8 @@ func TestDamagedByteGivesNoFalseStateAndNoSecondStart(t *testing.T) {
 			for _, d := range []Delivery{failed, running} {
 				ref := deliverTo(l, d, "app")[0]
 				got := listStates(l, d)
-				if ref != (Ref{}) || len(got) != 1 || !slices.Contains([]outcome.State{outcome.Failed, outcome.Interrupted, outcome.Unknown}, got[0]) {
+				if ref != (Ref{}) || len(got) != 1 ||
+					!slices.Contains([]outcome.State{outcome.Failed, outcome.Interrupted, outcome.Unknown}, got[0]) {
 					t.Fatalf("byte %d is %#x: got %q and %v, want no start and no false state", at, value, got, ref)
 				}
 			}

@@ -119,7 +119,8 @@ func (l *Log) EndUndelivered(d Delivery, candidates []Candidate, why outcome.Sta
 			why, reason = outcome.Unknown, ""
 		}
 		for _, c := range candidates {
-			if job := r.FindJob(c.Key()); c.StoppedBy != "" && why != outcome.Unknown && job != nil && job.isUnclaimed() {
+			job := r.FindJob(c.Key())
+			if c.StoppedBy != "" && why != outcome.Unknown && job != nil && job.isUnclaimed() {
 				job.stopWaiting(c.StoppedBy)
 			}
 		}

@@ -165,7 +165,9 @@ func (old *earlierFiles) readUnfinished(path string) error {
 		})
 	}
 	r.Jobs = slices.Clone(r.Jobs)
-	isOpenSlot := func(j Job) bool { return j.Key == "" && (j.State == outcome.Queued || j.State == outcome.Interrupted) }
+	isOpenSlot := func(j Job) bool {
+		return j.Key == "" && (j.State == outcome.Queued || j.State == outcome.Interrupted)
+	}
 	switch i, known := slices.IndexFunc(r.Jobs, isOpenSlot), r.FindJob(job.Key); {
 	case known != nil && job.State == outcome.Begun: // the event was still stored, so the program has not started again
 		return nil
@@ -214,7 +216,9 @@ func (l *Log) TakeStoredEvents() (all []StoredEvent) {
 // removeEarlierFilesLocked removes the converted files, except the events that a job still needs. It ignores errors,
 // because the next start then converts the files again. Call it only if the file of records has replaced them.
 func (l *Log) removeEarlierFilesLocked() {
-	l.stored = slices.DeleteFunc(l.stored, func(s StoredEvent) bool { return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0 })
+	l.stored = slices.DeleteFunc(l.stored, func(s StoredEvent) bool {
+		return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0
+	})
 	_ = os.Remove(filepath.Join(l.config.Folder, outcomesFile))
 	folder := filepath.Join(l.config.Folder, unfinishedFolder)
 	files, _ := os.ReadDir(folder)
@@ -234,7 +238,9 @@ func (l *Log) pruneEarlierLocked() {
 		l.header.Earlier = nil
 		l.file.needsRewrite = true
 	}
-	if slices.ContainsFunc(l.stored, func(s StoredEvent) bool { return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0 }) {
+	if slices.ContainsFunc(l.stored, func(s StoredEvent) bool {
+		return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0
+	}) {
 		l.file.needsRewrite = true
 	}
 }

@@ -164,7 +164,8 @@ func TestBatchContinuesAfterARestartWithoutAConversion(t *testing.T) {
 }
 
 func TestDamagedEntryOfAnEarlierReleaseGivesUnknown(t *testing.T) {
-	for at, want := range map[int]outcome.State{0: outcome.Unknown, entrySize: outcome.Unknown, 2 * entrySize: outcome.Queued} {
+	for at, want := range map[int]outcome.State{0: outcome.Unknown, entrySize: outcome.Unknown,
+		2 * entrySize: outcome.Queued} {
 		folder, d := t.TempDir(), newEvent(1)
 		journal := appendEntry(newEarlierJournal(), entryKey{1}, 1)
 		journal = append(journal, 0) // a partial entry is no damage

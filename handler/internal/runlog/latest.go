@@ -114,8 +114,8 @@ func (x *latestIndex) addArrival(r Record, order Order, now time.Time) (isLate b
 // isAfter reports whether a makes an event late. A rollout reserves the Lamport time of its steps in advance, so a must
 // also follow the time of issue. For other events, that time never exceeds the Lamport time.
 func (a arrival) isAfter(ltime uint64, order Order, now time.Time) bool {
-	// If only the event of a came from the future, a client's clock is ahead, so its arrival counts. If both events come
-	// from the future, the local clock is behind.
+	// If only the event of a came from the future, a client's clock is ahead, so its arrival counts. If both events
+	// come from the future, the local clock is behind.
 	firedAt := time.UnixMilli(int64(a.ltime))
 	if a.arrivedAt.Before(firedAt) && order.IssuedAt.Sub(now) <= concurrencyWindow {
 		firedAt = a.arrivedAt

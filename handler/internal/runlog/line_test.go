@@ -28,7 +28,8 @@ func TestStoredFormatStaysTheSame(t *testing.T) {
 			{State: outcome.Dropped, Refusal: outcome.RefusedHosts},
 		},
 	}}, {Record: Record{ID: "0b/alice/query", IsQuery: true}}, {Record: Record{ID: "0c", HasUnnamedJobs: true}}}
-	for _, state := range []outcome.State{outcome.Queued, outcome.Requeued, outcome.Stopped, outcome.Interrupted, outcome.Unknown, outcome.Removed, outcome.Expired, outcome.Stalled} {
+	for _, state := range []outcome.State{outcome.Queued, outcome.Requeued, outcome.Stopped, outcome.Interrupted,
+		outcome.Unknown, outcome.Removed, outcome.Expired, outcome.Stalled} {
 		want[3].Jobs = append(want[3].Jobs, Job{State: state})
 	}
 	checkStoredLines(t, "testdata/format1", want)

@@ -115,9 +115,9 @@ func (l *Log) Lookup(id string) (record *Record, runs []Run) {
 // maxListedUndone leaves room for other runs in a report.
 const maxListedUndone = outcome.MaxListedRuns / 2
 
-// KeepRecent sorts runs newest first, and limits them for a report. For each job, it keeps the active runs, and the last
-// MaxRuns of each other kind: finished, queued and never started. It also keeps the latest undone runs. omittedCount is
-// the number of queued and undone runs that it has removed.
+// KeepRecent sorts runs newest first, and limits them for a report. For each job, it keeps the active runs, and the
+// last MaxRuns of each other kind: finished, queued and never started. It also keeps the latest undone runs.
+// omittedCount is the number of queued and undone runs that it has removed.
 func KeepRecent(runs []Run) (kept []Run, omittedCount int) {
 	slices.Reverse(runs)
 	slices.SortStableFunc(runs, func(a, b Run) int { return cmp.Compare(b.Time(), a.Time()) })

@@ -98,7 +98,8 @@ func (l *Log) storeLocked(r Record) {
 	isChanged := before == nil || before.Client != r.Client || before.Expires != r.Expires ||
 		!slices.EqualFunc(before.Jobs, r.Jobs, isStoredAlike)
 	// The end of a query does not matter, because a restart turns its start into the same refusal of a replay.
-	isWritten := r.isWorthWriting() || (before != nil && before.isWorthWriting() && (!r.IsQuery || before.hasUndoneJob()))
+	isWritten := r.isWorthWriting() ||
+		(before != nil && before.isWorthWriting() && (!r.IsQuery || before.hasUndoneJob()))
 	if isChanged && isWritten && !l.file.deferRecord(r, before == nil) {
 		l.file.markChanged(r.ID)
 	}

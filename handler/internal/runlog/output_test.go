@@ -39,7 +39,8 @@ func TestOnlyTheLatestRunsAndFailuresKeepTheirOutput(t *testing.T) {
 		}
 		runs := l.ListWithOutput()
 		if len(runs) != maxFailedOfJob+maxRecentOutputs || runs[0].Event.ID != newEvent(1).ID {
-			t.Fatalf("got %d runs, want the latest %d failures and %d runs", len(runs), maxFailedOfJob, maxRecentOutputs)
+			t.Fatalf("got %d runs, want the latest %d failures and %d runs", len(runs), maxFailedOfJob,
+				maxRecentOutputs)
 		}
 		if !slices.IsSortedFunc(runs, func(a, b Run) int { return cmp.Compare(a.Begin, b.Begin) }) {
 			t.Errorf("got %+v, want the oldest run first", runs)

@@ -42,7 +42,8 @@ func TestStopsOfAClientCrowdOutNoOthers(t *testing.T) {
 			for number := range maxClientStops {
 				check(t, l.AddStop(newStop(client, fmt.Sprint("job-", number))))
 			}
-			if err := l.AddStop(newStop(client, "dump")); err == nil || !strings.Contains(err.Error(), "different stops") {
+			if err := l.AddStop(newStop(client, "dump")); err == nil ||
+				!strings.Contains(err.Error(), "different stops") {
 				t.Errorf("got %v beyond the share of a client, expected a refusal", err)
 			}
 		}

@@ -14,7 +14,8 @@ const (
 	// undoneLife is how long an undone job causes a warning, and stays in the history. It covers a weekend.
 	undoneLife = 3 * 24 * time.Hour
 
-	// latestFailureLife replaces undoneLife if a job's latest run has failed, so that a monthly job never looks healthy.
+	// latestFailureLife replaces undoneLife if a job's latest run has failed, so that a monthly job never looks
+	// healthy.
 	latestFailureLife = 35 * 24 * time.Hour
 
 	// passedWarningLife replaces undoneLife once the job has succeeded for another payload. An hourly check still sees

@@ -105,7 +105,7 @@ func (l *Log) applyAttemptsLocked(r *Record, before *entry) {
 	for i, job := range r.Jobs {
 		switch {
 		case before.hasEndedJob(job.Key):
-		case r.IsQuery && job.State != outcome.Done: // the caller receives the failure, and its payload may be the cause
+		case r.IsQuery && job.State != outcome.Done: // the caller's payload may have caused the failure
 		case job.State == outcome.Done, job.hasFailed():
 			l.settleEarlierLocked(*r, job)
 		case r.isUndone(job):

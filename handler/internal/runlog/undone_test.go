@@ -138,7 +138,8 @@ func TestMissAfterALaterSuccessIsNotUndone(t *testing.T) {
 			l, missed := startLog(t, t.TempDir()), newEvent(1)
 			time.Sleep(time.Second)
 			finishRequest(t, l, 2, request{payload: payload}, outcome.Done)
-			if got := isUndone(l, finishEvent(t, l, missed, request{payload: "7"}, outcome.Expired)); got != isExpected {
+			if got := isUndone(l, finishEvent(t, l, missed, request{payload: "7"},
+				outcome.Expired)); got != isExpected {
 				t.Errorf("after a success for %s: got undone %t, expected %t", payload, got, isExpected)
 			}
 		})

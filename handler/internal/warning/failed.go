@@ -60,7 +60,8 @@ func (j Job) OfRuns(runs []runlog.Run) (all []problem.Problem) {
 		all = append(all, j.describeFailures(failures)...)
 	}
 	if overflowed != nil {
-		all = append(all, problem.HandlerDropped.New(j.subject(), overflowCount, formatTime(overflowed.End), j.argument()))
+		droppedAt := formatTime(overflowed.End)
+		all = append(all, problem.HandlerDropped.New(j.subject(), overflowCount, droppedAt, j.argument()))
 	}
 	return all
 }

@@ -27,7 +27,8 @@ type Job struct {
 	Choices    []string // the arguments that the settings list
 	IsDegraded bool
 
-	// Values has an entry for each current value that the job follows. It is true if a rollback may set the value again.
+	// Values has an entry for each current value that the job follows. It is true if a rollback may set the value
+	// again.
 	Values map[string]bool
 }
 

@@ -35,7 +35,9 @@ func TestBacklogHasItsLengthAndAge(t *testing.T) {
 func newRuns(count int, event string, job runlog.Job) (runs []runlog.Run) {
 	kind, name, _ := strings.Cut(event, ":")
 	for i := range count {
-		record := &runlog.Record{ID: fmt.Sprint(event, i), Kind: strings.TrimPrefix(kind, "user"), Name: name, Client: "op"}
+		record := &runlog.Record{
+			ID: fmt.Sprint(event, i), Kind: strings.TrimPrefix(kind, "user"), Name: name, Client: "op",
+		}
 		runs = append(runs, runlog.Run{Job: job, Event: record, IsUndone: true, IsWarning: true})
 	}
 	return runs
@@ -131,7 +133,8 @@ func TestFullListOfFailuresMayBeIncomplete(t *testing.T) {
 			runs = append(runs, newRuns(1, fmt.Sprint("user:e", i), failedJob)...)
 		}
 		got := Job{}.OfRuns(runs)[0].What
-		if strings.HasSuffix(got, "there may be more") != want || strings.Count(got, "user:") != min(count, maxFailures) ||
+		if strings.HasSuffix(got, "there may be more") != want ||
+			strings.Count(got, "user:") != min(count, maxFailures) ||
 			!strings.Contains(got, fmt.Sprintf("user:e%d ", count-1)) {
 			t.Errorf("%d failures: got %q, want the latest failures, and the remark: %t", count, got, want)
 		}
