@@ -42,9 +42,13 @@ func TestRunsOfAReleaseSurviveTheUpgrade(t *testing.T) {
 		c.must(appendText(c.PathOf("web-1/config.yaml"), settings))
 		host := &lab.Node{Name: "web-1", Bin: old.Bin, Flags: []string{"--profile", "local"}}
 		c.must(c.Start(t.Context(), host))
+		fire := []string{"event", "--coalesce=false"}
+		if slices.Contains(releasesThatWait, c.release) {
+			fire = append(fire, "--no-wait")
+		}
 		var runs []string
 		for _, name := range []string{"good", "bad", "slow", "again", "queued"} {
-			_, err := old.Ask(t.Context(), "web-1", host, "event", "--coalesce=false", name)
+			_, err := old.Ask(t.Context(), "web-1", host, append(fire, name)...)
 			c.must(err)
 			if name != "queued" {
 				runs = append(runs, name)
