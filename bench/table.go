@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// table is a Markdown table in the format of docs/reference/performance.md. Its first row is the header.
+// table is a Markdown table in the format of docs/internals/measurements.md. Its first row is the header.
 type table struct {
 	rows  [][]string
 	notes []string // lines below the table, such as the reason for a skipped measurement

@@ -22,7 +22,7 @@ var guides = []string{
 	"README.md", "CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md", "LICENSE",
 	"docs/*.md", "docs/*.png", "docs/*/*.md",
 	"packaging/*.yaml", "packaging/*.service", "packaging/*.mjs", "api/secgossip/v1/agent.proto",
-	"examples/site/hosts", "examples/site/*/*/*",
+	"packaging/monitoring/alerts.yml", "examples/site/hosts", "examples/site/*.sh", "examples/site/*/*/*",
 }
 
 // listFiles returns the files of a package except the man pages. Outside Windows, the paths are relative to /usr or
