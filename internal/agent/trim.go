@@ -20,6 +20,11 @@ const (
 	// minAllocationForGC is the number of bytes that must be allocated between two forced garbage
 	// collections. An idle runner needs minutes to allocate this much.
 	minAllocationForGC = 256 << 10
+
+	// A heap above largeHeap may grow by tightGrowth percent between two collections, and not by 100. So may the heap of
+	// a starting process, which may be restoring long queues.
+	largeHeap   = 32 << 20
+	tightGrowth = 50
 )
 
 // startTrimming reduces the memory that this process holds while it is idle, until stop is called.
@@ -31,18 +36,20 @@ func startTrimming() (stop func()) {
 
 // trimMemory returns unused memory to the kernel after trimAfter, and then every trimEvery until ctx ends.
 func trimMemory(ctx context.Context) {
+	usualGrowth := debug.SetGCPercent(tightGrowth)
+	defer debug.SetGCPercent(usualGrowth)
 	var collected uint64
 	for wait := trimAfter; retry.Sleep(ctx, wait); wait = trimEvery {
-		if all := allocatedBytes(); all-collected > minAllocationForGC {
-			collected = all
+		var stats runtime.MemStats // runtime/metrics would keep its own tables in memory
+		runtime.ReadMemStats(&stats)
+		if stats.TotalAlloc-collected > minAllocationForGC {
+			collected = stats.TotalAlloc
 			debug.FreeOSMemory()
 		}
+		if stats.HeapAlloc > largeHeap {
+			debug.SetGCPercent(tightGrowth)
+		} else {
+			debug.SetGCPercent(usualGrowth)
+		}
 	}
-}
-
-// allocatedBytes returns the total number of heap bytes that this process has allocated.
-func allocatedBytes() uint64 {
-	var stats runtime.MemStats // runtime/metrics would keep its own tables in memory
-	runtime.ReadMemStats(&stats)
-	return stats.TotalAlloc
 }
