@@ -87,7 +87,8 @@ func (en *Engine) deriveWarningsLocked(jobs []warning.Job) (all []problem.Proble
 	})
 	slices.SortStableFunc(runs, func(a, b runlog.Run) int { return cmp.Compare(a.Time(), b.Time()) })
 	byOwner, findOwner := make(map[*worker][]runlog.Run), en.newOwnerSearchLocked()
-	var warnings, late []runlog.Run
+	var late []runlog.Run
+	warnings := runs[:0] // there may be thousands
 	for _, run := range runs {
 		if run.IsLatest && en.isOutOfOrderLocked(run) && !en.hasLaterValueLocked(run) {
 			late = append(late, run)

@@ -56,6 +56,7 @@ func (l *Log) List(isWanted func(Run) bool) (all []Run) {
 		}
 	}
 	slices.SortFunc(selected, func(a, b *entry) int { return cmp.Compare(a.changeNumber, b.changeNumber) })
+	all = slices.Grow(all, len(selected))
 	for _, e := range selected {
 		for _, job := range e.Jobs {
 			if run := l.describeLocked(e, job); isWanted(run) {
