@@ -92,4 +92,10 @@ var grantRemovals = []removal{
 		old: "case isHidden:",
 		new: "case isHidden && false:",
 	},
+	{
+		id: "L15", effect: "a warning shows the address in an event to all hosts",
+		file: "handler/internal/warning/failed.go", test: "TestWarningNamesAnArgumentOnlyIfItIsAChoice",
+		old: "slices.Contains(j.Choices, run.Argument)",
+		new: `run.Argument != ""`,
+	},
 }
