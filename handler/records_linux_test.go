@@ -90,7 +90,7 @@ func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 	restore := disktest.MakeUnreadable(t, filepath.Join(d.folder, runlog.FileName))
 	r := d.launch(t, config)
 	deliver(r, oneEvent)
-	waitUntil(t, "the handler cannot run", func() bool { return r.Stats()[0].Degraded != "" })
+	waitUntil(t, "the job cannot run", func() bool { return r.Stats()[0].Degraded != "" })
 	if got := listFinishedRuns(r)[0].Output; got.HasStarted || !strings.Contains(got.Error, syscall.ELOOP.Error()) {
 		t.Errorf("got a start: %t, and %v, want no start and the cause", got.HasStarted, got.Error)
 	}

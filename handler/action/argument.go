@@ -33,7 +33,7 @@ const (
 func (t ArgumentType) IsForBursts() bool { return t == Address || t == Path }
 
 // ArgumentGuide is the section of the manual to which the hints about arguments refer.
-const ArgumentGuide = `"Pass an argument" in docs/guides/actions.md`
+const ArgumentGuide = `"Pass an argument" in docs/guides/jobs.md`
 
 // maxVersion limits a version, in bytes. It fits the tag of a container image.
 const maxVersion = 128

@@ -55,7 +55,7 @@ func refuseRoot(name string, uid, gid int) error {
 	case uid == 0:
 		return problem.WithFix(fmt.Errorf("handler user %q is root; handlers never run as root", name),
 			`use an action for a job that needs root. If it has a parameter, see "Pass an argument" in `+
-				"docs/guides/actions.md")
+				"docs/guides/jobs.md")
 	case gid == 0:
 		return fmt.Errorf("handler user %q is in group 0: handlers never run with root's group", name)
 	}

@@ -200,6 +200,6 @@ func (c *controller) leaveCluster(p *process, leave func() error, log logs.Log) 
 		if stop != nil {
 			log.Announce("Caught a second signal, stopping at once...")
 		}
-		return errors.New("stopped before the cluster knew that this node leaves")
+		return errors.New("stopped before the cluster knew that this host leaves")
 	}
 }

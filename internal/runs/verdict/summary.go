@@ -17,7 +17,7 @@ import (
 var ErrNoTarget = errors.New("no host matches the filters")
 
 // ErrNoHandler is returned if a rollout stores no value, because no host has run a handler.
-var ErrNoHandler = errors.New("no live host has a handler for this name: nothing was changed")
+var ErrNoHandler = errors.New("no live host has a job for this name: nothing was changed")
 
 // ErrOutdated is returned if the program of a host is too old to report results.
 var ErrOutdated = errors.New("a host is too old for this command")

@@ -18,7 +18,7 @@ var reasonPrefixes = map[verdict.State]string{
 	verdict.Stopped: "the job did not finish: ",
 	verdict.Failing: "a job has not succeeded: ",
 	verdict.Skipped: "the job will not run: ",
-	verdict.Blocked: "the event is waiting for a handler: ",
+	verdict.Blocked: "the event is waiting for a job: ",
 }
 
 // PrintReasons prints why the jobs for an event have not succeeded. Hosts with the same reason share a line.

@@ -170,7 +170,8 @@ func (p printableWriter) Write(text []byte) (int, error) {
 func AddSerfFormatFlag(e *cli.Env, cmd *cobra.Command) *cobra.Command {
 	var format string
 	cmd.Flags().StringVar(&format, "format", "",
-		"print Serf's output in this `FORMAT`: text or json; --json has more details")
+		"print Serf's output in this `FORMAT`: text or json. This also brings Serf's exit codes and its looser "+
+			"filters, so a query's --tag then matches in part. In scripts, use --json")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if format == "" {
