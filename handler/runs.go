@@ -138,15 +138,19 @@ func (en *Engine) describeRunLocked(row runlog.Run) Run {
 
 // newSelectionLocked returns a function that reports whether a selector includes a run. It does not call the table.
 func (en *Engine) newSelectionLocked(s outcome.JobSelector) func(runlog.Run) bool {
+	findOwner := en.newOwnerSearchLocked()
 	return func(run runlog.Run) bool {
-		if s.EventID != "" && s.EventID != run.Event.EventID() {
+		switch {
+		case s.EventID != "" && s.EventID != run.Event.EventID():
 			return false
-		}
-		if s.Name == outcome.AllJobs || s.Name == run.Event.Name || isJobNamed(run.Name(), s.Name) {
+		case s.Name == outcome.AllJobs, s.Name == run.Event.Name, isJobNamed(run.Name(), s.Name):
 			return true
+		case run.IsWarning, run.Name() == "" && strings.Contains(s.Name, "="):
+			// A warning shows the name of a renamed job's successor, and the record lacks the label of an unnamed job.
+			owner := findOwner(run)
+			return owner != nil && owner.spec.hasName(s.Name) && (run.IsWarning || owner == en.findSuccessorLocked(run))
 		}
-		// Only a handler without a name has such a label. The search for it is slow.
-		return strings.Contains(s.Name, "=") && en.describeRunLocked(run).JobName == s.Name
+		return false
 	}
 }
 

@@ -3,6 +3,7 @@ package handler
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -48,6 +49,7 @@ func TestReloadAndRestartPassQueuedEventsToTheSameJobs(t *testing.T) {
 		"narrower filter": {"x@user=true", "x@user:a=true", "a:x:done b:x:removed"},
 		"swapped filters": {"x@user:a=true y@user:b=true", "x@user:b=true y@user:a=true", "a:y:done b:x:done"},
 		"split":           {"x@user=true", "y@user:a=true z@user:b=true", "a:y:done b:z:done"},
+		"split by tasks":  {"x@user=true", "y@user=true z@user=true", "a:y:done a:z:done b:y:done b:z:done"},
 		"merged":          {"x@user:a=true y@user:b=true", "z@user=true", "a:z:done b:z:done"},
 		"merged doubles":  {"x@user:a=true y@user:a=true", "z@user:a=true", "a:z:done a:y:removed"},
 	} {
@@ -109,6 +111,12 @@ func TestReloadAndRestartPassThePastToTheSameJobs(t *testing.T) {
 					h.expectProblems(when)
 				} else {
 					h.expectProblems(when, test.warning)
+					// The hint of the warning lists the runs under the job's present name.
+					job := strings.TrimSuffix(strings.TrimPrefix(test.warning, "handler "), " failed")
+					isFailure := func(run Run) bool { return run.IsUndone }
+					if got := h.engine.Runs(RunFilter{Name: job}).Runs; job != program && !slices.ContainsFunc(got, isFailure) {
+						t.Errorf("%s: got the runs %+v of %s, expected the failure", when, got, job)
+					}
 				}
 			}, parseJobs(t, "x@set:a,user:b="+program)...)
 		}

@@ -91,15 +91,18 @@ func (l *Log) Queue(r Record, candidates []Candidate) (refs []Ref) {
 	return refs
 }
 
-// Reassign matches a queued job with the candidates of new settings, by the same rule as a restart. It returns the job
-// to queue, or the zero Ref if the job has ended or was removed.
-func (l *Log) Reassign(ref Ref, candidates []Candidate) (heir Ref) {
+// Reassign matches a queued job with the candidates of new settings, by the same rule as a restart. Like Deliver, it
+// returns a Ref for each candidate, which is zero unless the caller must queue that job.
+func (l *Log) Reassign(ref Ref, candidates []Candidate) []Ref {
+	refs := make([]Ref, len(candidates))
 	l.changeRecord(ref, func(r *Record, job *Job) {
 		job.isClaimed = false
 		r.matchJobs(candidates)
-		heir = r.claimJob(job.Key)
+		for i, c := range candidates {
+			refs[i] = r.claimJob(c.Key())
+		}
 	})
-	return heir
+	return refs
 }
 
 // claimJob marks a waiting job as queued in this process.

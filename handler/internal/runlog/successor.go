@@ -66,12 +66,12 @@ func (r Run) FindSuccessor(candidates []Candidate) int {
 // RemovedReason is the Job.Reason for outcome.Removed.
 const RemovedReason = "the job was removed"
 
-// matchJobs passes the waiting jobs to their successors. A new job gets no event if a job that has run for it is gone,
-// because that job may have been renamed.
+// matchJobs passes the waiting jobs to their successors. A job may have been split, so all new jobs then get the event.
+// A new job gets no event if a job that has run for it is gone, because that job may have been renamed.
 func (r *Record) matchJobs(candidates []Candidate) {
 	successors := r.findSuccessors(candidates)
 	isKept := func(i int) bool { return successors[i] >= 0 && candidates[successors[i]].Key() == r.Jobs[i].Key }
-	hasLostRun := false
+	hasLostRun, hasHeir := false, false
 	for i, job := range r.Jobs {
 		hasLostRun = hasLostRun || (job.HasRun() && !isKept(i))
 	}
@@ -80,12 +80,17 @@ func (r *Record) matchJobs(candidates []Candidate) {
 		case !job.isUnclaimed():
 		case isKept(i) && (job.State == outcome.Queued || candidates[successors[i]].IsIdempotent):
 		case !isKept(i) && successors[i] >= 0 && !hasLostRun:
-			r.Jobs[i] = candidates[successors[i]].newJob()
+			r.Jobs[i], hasHeir = candidates[successors[i]].newJob(), true
 		case job.State == outcome.Queued:
 			r.Jobs[i].end(outcome.Removed)
 			r.Jobs[i].Reason = RemovedReason
 		default:
 			r.Jobs[i].end(outcome.Interrupted)
+		}
+	}
+	for i, c := range candidates {
+		if hasHeir && r.IsEvent() && !slices.Contains(successors, i) {
+			r.Jobs = append(r.Jobs, c.newJob())
 		}
 	}
 }

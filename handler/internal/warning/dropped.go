@@ -45,7 +45,7 @@ func OfDropped(runs []runlog.Run) (all []problem.Problem) {
 		groups[i].addEvent(run.Event)
 	}
 	for _, group := range slices.Backward(groups) {
-		all = append(all, group.describe())
+		all = append(all, group.wordProblem())
 	}
 	return all
 }
@@ -61,7 +61,7 @@ func (d *droppedEvents) addEvent(e *runlog.Record) {
 	d.counts[e.Name]++
 }
 
-func (d *droppedEvents) describe() problem.Problem {
+func (d *droppedEvents) wordProblem() problem.Problem {
 	var texts []string
 	for _, e := range d.latest {
 		text := fmt.Sprintf("by %s at %s", e.Client, scalar.FormatDate(time.UnixMilli(int64(e.LTime))))
