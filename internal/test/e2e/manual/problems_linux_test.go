@@ -37,7 +37,7 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	deploy := func() { _, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", "v2") }
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 757 /etc/secgossip/handlers/deploy`,
-		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests doing this on that host: chmod`,
+		statusPattern: `web-2: handler .*deploy is degraded: .* can be written to by others \(mode 0757\)\.\n  hint: web-2 suggests this fix for that host: chmod`,
 		repair:        `chmod 755 /etc/secgossip/handlers/deploy`,
 	}, {
 		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/cli"
@@ -53,6 +54,7 @@ func showRunsOfEvent(ctx context.Context, e *cli.Env, s *session.Session, req *s
 	}
 	err = e.PrintResult(view, func(w io.Writer) {
 		var withoutRecord []string
+		verdicts := recorded.Verdicts()
 		for _, node := range slices.Sorted(maps.Keys(recorded.States)) {
 			answer, state := asked.ByHost[node], recorded.States[node]
 			showRuns(w, term.SafeText(node)+"  ", answer)
@@ -61,7 +63,8 @@ func showRunsOfEvent(ctx context.Context, e *cli.Env, s *session.Session, req *s
 			case recorded.Name == "" && state == verdict.RecordLost:
 				withoutRecord = append(withoutRecord, node)
 			default:
-				fmt.Fprintf(w, "%s  %s; no output is available\n", term.SafeText(node), state.Word())
+				result := strings.TrimSuffix(state.Word()+": "+verdicts[node].Reason, ": ")
+				fmt.Fprintf(w, "%s  %s; no output is available\n", term.SafeText(node), term.SafeText(result))
 			}
 		}
 		if len(view.Runs)+len(view.Running) == 0 {
