@@ -21,8 +21,8 @@ const (
 	// collections. An idle runner needs minutes to allocate this much.
 	minAllocationForGC = 256 << 10
 
-	// A heap above largeHeap may grow by tightGrowth percent between two collections, and not by 100. So may the heap of
-	// a starting process, which may be restoring long queues.
+	// Between two collections, a heap above largeHeap may grow by tightGrowth percent instead of 100. That also applies
+	// to a starting process, which may be restoring long queues.
 	largeHeap   = 32 << 20
 	tightGrowth = 50
 )

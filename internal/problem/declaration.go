@@ -39,8 +39,8 @@ func declare(d Declaration) *Declaration {
 	return &d
 }
 
-// withWording returns a copy of d with the Text, Cause, Key, Fix and IsUnshared of words, where these are set. The copy has
-// the same code as d.
+// withWording returns a copy of d with the Text, Cause, Key, Fix and IsUnshared of words, where these are set. The copy
+// has the same code as d.
 func (d Declaration) withWording(words Declaration) *Declaration {
 	d.Text, d.Cause = cmp.Or(words.Text, d.Text), cmp.Or(words.Cause, d.Cause)
 	d.Key = cmp.Or(words.Key, d.Key)

@@ -84,8 +84,8 @@ func TestProblemsOfJobsNameTheNextStep(t *testing.T) {
 		{Job{}, nil, "", ""},
 		{Job{IsDegraded: true}, failure, "", ""},
 		{Job{}, newRuns(1, "set:deploy", failedJob), "", ""},
-		{Job{}, failure, "failed for user:deploy at ", "To list the failed events"},
-		{Job{}, newRuns(3, "user:deploy", failedJob), "and 2 more before it (exit code 3)", "To list the failed events"},
+		{Job{}, failure, "failed for user:deploy at ", "To list the events"},
+		{Job{}, newRuns(3, "user:deploy", failedJob), "and 2 more before it (exit code 3)", "To list the events"},
 		{
 			Job{}, newRuns(1, "member-failed", failedJob),
 			"failed for member-failed at ", "`secgossip handlers runs`. This clears after a successful run",
@@ -94,7 +94,7 @@ func TestProblemsOfJobsNameTheNextStep(t *testing.T) {
 			Job{Values: map[string]bool{"deploy": true}}, failure,
 			"failed for user:deploy at ", "roll back with `secgossip set deploy OLD-VALUE`",
 		},
-		{Job{Values: map[string]bool{"deploy": false}}, failure, "failed for user:deploy", "To list the failed events"},
+		{Job{Values: map[string]bool{"deploy": false}}, failure, "failed for user:deploy", "To list the events"},
 		{
 			Job{}, newRuns(1, "user:deploy", runlog.Job{State: outcome.Done, HasWarning: true}),
 			"may not have done all of its work for user:deploy at ", "what was denied",

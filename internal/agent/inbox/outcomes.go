@@ -74,7 +74,8 @@ func (in *Inbox) readReport(q secgossip.Query) (*secgossipv1.RunReport, error) {
 		return nil, err
 	}
 	var isAccepted []bool
-	for _, id := range asked.GetEvents() { // before the call, so that an event that is released meanwhile has its record
+	// This precedes the call, so that an event that is released meanwhile has its record.
+	for _, id := range asked.GetEvents() {
 		isAccepted = append(isAccepted, in.acceptedEvents.hasEvent(outcome.ID(id)))
 	}
 	report, err := in.runner.ReadReport(q, asked)

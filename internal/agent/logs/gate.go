@@ -36,7 +36,7 @@ func (g *Gate) Release() {
 	defer g.mu.Unlock()
 	g.isOpen = true
 	if len(g.buffer) > 0 {
-		g.destination.write(g.buffer)
+		g.destination.writeLines(g.buffer)
 	}
 	g.buffer = nil
 }

@@ -91,7 +91,7 @@ func (l *Lines) writeLoop() {
 			continue
 		}
 		// After an error such as a full disk, these lines are lost. Later writes may succeed.
-		l.destination.write(lines)
+		l.destination.writeLines(lines)
 	}
 }
 

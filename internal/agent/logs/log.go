@@ -32,17 +32,18 @@ type Log struct {
 
 // Handler returns a handler that writes the records at or above level.
 func (l Log) Handler(level slog.Leveler) slog.Handler {
-	return handler{level, func(r slog.Record) { l.write(l.formatRecord(r)) }}
+	return handler{level, func(r slog.Record) { l.writeLines(l.formatRecord(r)) }}
 }
 
 // Announce prints a step of the agent's start or stop, regardless of the log level.
 func (l Log) Announce(text string) { l.Print(slog.LevelInfo, "==> ", text) }
 
-// Print prints a label and one or more lines of text. In JSON, each line becomes a record, and level replaces the label.
+// Print prints a label and one or more lines of text. In JSON, each line becomes a record, and level replaces the
+// label.
 func (l Log) Print(level slog.Level, label, text string) {
 	text = l.rewrite(text)
 	if l.Format != JSON {
-		l.write(l.addPriority(level, []byte(label+text+"\n")))
+		l.writeLines(l.addPriority(level, []byte(label+text+"\n")))
 		return
 	}
 	var lines []byte
@@ -51,7 +52,7 @@ func (l Log) Print(level slog.Level, label, text string) {
 			lines = append(lines, formatJSON(slog.NewRecord(time.Now(), level, line, 0))...)
 		}
 	}
-	l.write(l.addPriority(level, lines))
+	l.writeLines(l.addPriority(level, lines))
 }
 
 func (l Log) formatRecord(r slog.Record) []byte {
@@ -97,6 +98,6 @@ func (l Log) addPriority(level slog.Level, lines []byte) (prefixed []byte) {
 	return prefixed
 }
 
-func (l Log) write(lines []byte) {
+func (l Log) writeLines(lines []byte) {
 	_, _ = l.Output.Write(lines) // there is no other place to report the error
 }

@@ -73,7 +73,8 @@ func addRuns(report *secgossipv1.RunReport, list handler.RunList, rd reader) {
 		shown := describeRun(run, rd)
 		if !isReadable {
 			shown = &secgossipv1.JobState{
-				Job: shown.Job, State: shown.State, HasRun: shown.HasRun, Ltime: shown.Ltime, StopRefusal: shown.StopRefusal,
+				Job: shown.Job, State: shown.State, HasRun: shown.HasRun, Ltime: shown.Ltime,
+				StopRefusal: shown.StopRefusal,
 			}
 		}
 		report.Runs = append(report.Runs, shown)

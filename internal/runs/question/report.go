@@ -17,8 +17,8 @@ import (
 // HoldTimeout is the timeout of an rpcauth.WaitQuery. The client then asks again.
 const HoldTimeout = 3 * time.Minute
 
-// Report asks for the states of events, and for the output, the progress or the runs of a name. Without any of these, it asks
-// only for a sign of life.
+// Report asks for the states of events, and for the output, the progress or the runs of a name. Without any of these,
+// it asks only for a sign of life.
 type Report struct {
 	Nodes []string // empty means all hosts
 	Tags  []rpcauth.TagFilter
@@ -45,7 +45,8 @@ type Report struct {
 func (r Report) Request() rpcauth.QueryRequest {
 	asked := &secgossipv1.RunQuestion{
 		Name: r.Name, ValueNumber: r.ValueNumber, Offsets: r.Offsets,
-		Targets: r.NeedsTargets, Output: r.NeedsOutput, Progress: r.NeedsProgress, Runs: r.NeedsRuns, Latest: r.IsLatest,
+		Targets: r.NeedsTargets, Output: r.NeedsOutput, Progress: r.NeedsProgress,
+		Runs: r.NeedsRuns, Latest: r.IsLatest,
 	}
 	for _, id := range r.IDs {
 		asked.Events = append(asked.Events, id[:])
@@ -101,8 +102,8 @@ func ParseReport(payload []byte) (*secgossipv1.RunQuestion, error) {
 	return asked, nil
 }
 
-// checkName returns an error if a question lacks a name that it needs, because no grant was checked then. Only a list of
-// runs may be for the name of a job.
+// checkName returns an error if a question lacks a name that it needs, because no grant was checked then. Only a list
+// of runs may be for the name of a job.
 func checkName(asked *secgossipv1.RunQuestion) error {
 	isOnlyList := asked.GetRuns() && !asked.GetProgress() && !asked.GetOutput()
 	switch name := asked.GetName(); {

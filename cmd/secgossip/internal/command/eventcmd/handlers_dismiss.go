@@ -65,9 +65,9 @@ func remainingValueError(hostsByValue map[string][]string) error {
 		if rpcauth.CheckEventName(name) != nil { // a host must not put other words into the hint
 			continue
 		}
-		return problem.New(fmt.Errorf("the warning about the value %s stays on %s, because the value is not applied there",
-			name, term.JoinHosts(hostsByValue[name])),
-			"to apply a working value, run {}. If the hosts no longer need the value, run {}",
+		err := fmt.Errorf("the warning about the value %s stays on %s, because the value is not applied there",
+			name, term.JoinHosts(hostsByValue[name]))
+		return problem.New(err, "to apply a working value, run {}. If the hosts no longer need the value, run {}",
 			problem.Here("secgossip set {1} VALUE", name), problem.Here("secgossip unset {1}", name))
 	}
 	return nil
