@@ -35,10 +35,16 @@ actions:
 	writeService("manual", "[Service]\nExecStart=sleep infinity")
 	m.MustRun("systemctl", "start", "manual")
 
+	const healthy = "member of 'demo', 3 alive, 1 handler, 1 action"
+	m.wantStatus(healthy)
+
 	// expectResult runs the action, and checks that its result has the expected text.
 	expectResult := func(step string, needsReboot bool, expected string) {
 		t.Helper()
-		m.wantStatus("member of 'demo', 3 alive, 1 handler, 1 action")
+		m.Await("status before "+step, func() (string, bool) {
+			got, _ := m.Run("systemctl", "show", "--value", "--property=StatusText", "secgossip")
+			return got, strings.HasPrefix(got, healthy) // A failed run adds its warning.
+		})
 		if needsReboot {
 			m.write("srv/reboot-required", "")
 		}
@@ -76,4 +82,5 @@ actions:
 	expectResult("a run while the service keeps crashing", false, isStillDown)
 	m.MustRun("systemctl", "disable", "app")
 	expectResult("a run after the service was disabled", false, " done ")
+	m.wantStatus(healthy)
 }
