@@ -42,6 +42,27 @@ func TestMemberThatAcceptsNoConnectionDialsOnRequest(t *testing.T) {
 	})
 }
 
+// A member may dial for a request that is no longer needed. That stream waits a moment for another caller.
+func TestEarlierSyncDoesNotCountForANewRequest(t *testing.T) {
+	for _, isReachable := range []bool{true, false} {
+		inBubble(t, func(t *testing.T, c *cluster) {
+			a, b, firewall := c.pairWithFirewall()
+			a.addPeers(b)
+			b.addPeers(a)
+			time.Sleep(time.Minute)
+			firewall.isRejecting.Store(true)
+			must(0, a.Send(a.peerOf(b), wire.PacketReverse, nil))(t)
+			time.Sleep(reverseDelay / 2)
+			if !isReachable {
+				c.net.Block(a.addr.Addr(), b.addr.Addr())
+			}
+			if err := a.RequestSync(t.Context(), a.peerOf(b), 10*time.Second); (err == nil) != isReachable {
+				t.Errorf("member is reachable: %v; got the error %v", isReachable, err)
+			}
+		})
+	}
+}
+
 // refusedDials is a network that refuses and counts all dials.
 type refusedDials struct {
 	Network
