@@ -48,11 +48,11 @@ func TestRestartOnAFullDiskUndoesNoRollback(t *testing.T) {
 		runHost(t, func(t *testing.T, h *testHost) {
 			h.testDisk = &testDisk{folder: full}
 			h.restart()
-			value := h.run(KindValue, "deploy", "bad")
+			value := h.runEvent(KindValue, "deploy", "bad")
 			h.engine.SetValues(nil) // no retry may precede the restart
 			saved := h.readFile(valuesFileName)
 			fillInodes(t, full)
-			h.run(KindUser, "deploy", payload)
+			h.runEvent(KindUser, "deploy", payload)
 			h.restart()
 			h.restart()
 			if got := h.readFile(valuesFileName); got != saved {

@@ -37,8 +37,8 @@ func runHost(t *testing.T, test func(*testing.T, *testHost), specs ...Spec) {
 
 func (h *testHost) restart() { h.launch(h.t, h.config) }
 
-// run delivers a new event, and waits for one run. A second passes before and after the run.
-func (h *testHost) run(kind Kind, name, payload string) Event {
+// runEvent delivers a new event, and waits for one run. A second passes before and after the run.
+func (h *testHost) runEvent(kind Kind, name, payload string) Event {
 	h.t.Helper()
 	time.Sleep(time.Second)
 	e := Event{

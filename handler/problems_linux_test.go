@@ -21,7 +21,7 @@ func (h *testHost) deliverLate(name, payload string) {
 
 func TestLateEventWarnsForTwoHoursAndIsThenAdvice(t *testing.T) {
 	runHost(t, func(t *testing.T, h *testHost) {
-		h.run(KindUser, "deploy", "good")
+		h.runEvent(KindUser, "deploy", "good")
 		h.restart()
 		h.deliverLate("deploy", "good")
 		for _, step := range []struct {
@@ -40,11 +40,11 @@ func TestLateEventWarnsForTwoHoursAndIsThenAdvice(t *testing.T) {
 		time.Sleep(time.Hour)
 		h.expectProblems("after a day")
 
-		h.run(KindUser, "deploy", "good")
+		h.runEvent(KindUser, "deploy", "good")
 		h.deliverLate("deploy", "good")
-		h.run(KindUser, "other", "good")
+		h.runEvent(KindUser, "other", "good")
 		h.expectProblems("after another name", "came out of order")
-		h.run(KindUser, "deploy", "good")
+		h.runEvent(KindUser, "deploy", "good")
 		h.expectProblems("after the next event")
 	})
 }
@@ -56,7 +56,7 @@ func TestLateAddressCausesNoWarning(t *testing.T) {
 		a.Rule = action.ArgumentRule{Type: accepted, Choices: "192.0.2.1 192.0.2.2"}
 		spec.AgentActions.WithUser["block"] = a
 		runHost(t, func(t *testing.T, h *testHost) {
-			h.run(KindUser, "block", "192.0.2.1")
+			h.runEvent(KindUser, "block", "192.0.2.1")
 			h.deliverLate("block", "192.0.2.2")
 			if got := listProblems(h.engine, problem.EventLate); len(got) != want {
 				t.Errorf("%s: got %v, expected %d warnings", accepted, got, want)
@@ -72,7 +72,7 @@ func TestProblemsOmitTheCommandLine(t *testing.T) {
 		"/bin/false":               "handler user:deploy=/bin/false failed",
 	} {
 		runHost(t, func(t *testing.T, h *testHost) {
-			h.run(KindUser, "deploy", "")
+			h.runEvent(KindUser, "deploy", "")
 			h.expectProblems(program, want)
 		}, Spec{Filters: []Filter{{KindUser, "deploy"}}, Program: program})
 	}

@@ -105,7 +105,7 @@ func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
 	skipIfShort(t)
 	program := script(t, "exit 0")
-	r := newDisk(t).launch(t, Config{Specs: []Spec{everyEvent(program), everyEvent(program)}}) // two handlers
+	r := launch(t, Config{Specs: []Spec{everyEvent(program), everyEvent(program)}}) // two handlers
 	other := oneEvent
 	other.Principal = "bob"
 	for _, e := range []Event{oneEvent, other, oneEvent, other} {
@@ -242,8 +242,8 @@ func TestRecordsContainNoPayloadOutputOrCommand(t *testing.T) {
 func TestJournalHoldsNoOutputAndFailuresHoldNoPayload(t *testing.T) {
 	payload, output := "payload of 21 letters", "output with 21 signs\n" // base64 has no padding for them
 	runHost(t, func(t *testing.T, h *testHost) {
-		h.run(KindValue, "deploy", payload)
-		h.run(KindUser, "deploy", payload)
+		h.runEvent(KindValue, "deploy", payload)
+		h.runEvent(KindUser, "deploy", payload)
 		closeEngine(t, h.engine)
 		for file, wanted := range map[string]string{runlog.FileName: payload, "failures": output} {
 			content := h.readFile(file)
@@ -268,12 +268,12 @@ func TestMemberEventCostsNoWriteUnlessItFails(t *testing.T) {
 		}
 		before := readDisk()
 		for range 3 {
-			h.run(KindMemberJoin, "", "")
+			h.runEvent(KindMemberJoin, "", "")
 		}
 		if got := readDisk(); got != before {
 			t.Errorf("got %s after successful runs, want %s", got, before)
 		}
-		h.run(KindMemberFailed, "", "")
+		h.runEvent(KindMemberFailed, "", "")
 		if got := readDisk(); !strings.Contains(got, string(KindMemberFailed)) {
 			t.Errorf("got %s, want the failed run", got)
 		}

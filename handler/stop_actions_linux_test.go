@@ -22,7 +22,7 @@ func awaitStop(t *testing.T, en *Engine, req StopRequest) []Run {
 func TestOnlyASecondCommandKillsAnAction(t *testing.T) {
 	begun, cleaning := filepath.Join(t.TempDir(), "begun"), filepath.Join(t.TempDir(), "cleaning")
 	line := fmt.Sprintf("trap 'touch %s; sleep 600' TERM; touch %s; sleep 600 & wait", cleaning, begun)
-	r := newDisk(t).launch(t, Config{Specs: []Spec{newActionSpec(t, KindUser, line)}})
+	r := launch(t, Config{Specs: []Spec{newActionSpec(t, KindUser, line)}})
 	deliver(r, *signedBy(listedKey, Event{Kind: KindUser, Name: "job", EventID: "0a"}))
 	waitUntil(t, "the action runs", func() bool { return fileExists(begun) })
 	r.Stop(newStopRequest("job", listedKey, 10))
@@ -58,7 +58,7 @@ func TestStopEndsAnActionThatAHandlerHasRequested(t *testing.T) {
 		begun, spec := filepath.Join(t.TempDir(), "begun"), everyEvent(script(t, "exit 0"))
 		spec.Filters = []Filter{{KindUser, "deploy"}}
 		spec.Settings.Actions = map[string]string{"job": "touch " + begun + "; sleep 600"}
-		r := newDisk(t).launch(t, Config{Specs: []Spec{spec}})
+		r := launch(t, Config{Specs: []Spec{spec}})
 		e, now := *signedBy(listedKey, oneEvent), uint64(time.Now().UnixMilli())
 		requestAction(t, r, e)
 		waitUntil(t, "the action runs", func() bool { return fileExists(begun) })
@@ -80,7 +80,6 @@ func TestStoppedValueWaitsForTheNextValue(t *testing.T) {
 	expectStop(t, awaitStop(t, r, newStopRequest("deploy", otherKey, 2)), "begun: "+refusalOtherClient)
 	expectStop(t, awaitStop(t, r, newStopRequest("deploy", listedKey, 2)), "stopped: stopped by bob")
 	receive(t, results)
-	closeEngine(t, r)
 	r = d.launch(t, config)
 	r.retryValues(Changes{})
 	deliver(r, hanging)

@@ -99,8 +99,8 @@ func TestReloadAndRestartPassThePastToTheSameJobs(t *testing.T) {
 	} {
 		for _, isRestart := range []bool{false, true} {
 			runHost(t, func(t *testing.T, h *testHost) {
-				value := h.run(KindValue, "a", "good")
-				h.run(KindUser, "b", "bad")
+				value := h.runEvent(KindValue, "a", "good")
+				h.runEvent(KindUser, "b", "bad")
 				h.engine.SetValues(nil) // a repeated run must not hide lost progress
 				h.changeJobs(parseJobs(t, strings.ReplaceAll(test.after, "P", program)), isRestart)
 				when := fmt.Sprintf("%s, restart %t", name, isRestart)

@@ -27,7 +27,6 @@ func TestRunsOfAScriptNeedNoWriteOfTheValues(t *testing.T) {
 		t.Error("got a file of values, expected that the records hold the runs")
 	}
 	for range 2 { // the first start reads the records, and the second the file
-		closeEngine(t, r)
 		r = d.launch(t, config)
 		var got []string
 		for _, run := range listHistory(r, "deploy") {

@@ -32,9 +32,6 @@ const (
 // IsForBursts reports whether events with such arguments come in large numbers, and restart no service.
 func (t ArgumentType) IsForBursts() bool { return t == Address || t == Path }
 
-// ArgumentGuide is the section of the manual to which the hints about arguments refer.
-const ArgumentGuide = `"Pass an argument" in docs/guides/jobs.md`
-
 // maxVersion limits a version, in bytes. It fits the tag of a container image.
 const maxVersion = 128
 
@@ -75,7 +72,7 @@ func (a Action) TakesArgument() bool { return a.Rule.Type != "" }
 func (a Action) CheckAccount(account Account) error {
 	if account.UID == 0 && (a.Rule.Type == Version || a.Rule.Type == Path) {
 		return problem.WithFix(fmt.Errorf("an action that runs as root cannot take a %s", a.Rule.Type),
-			"set `user` to the owner of the application, or list the choices in `argument`; see "+ArgumentGuide)
+			"set `user` to the owner of the application, or list the choices in `argument`; see "+problem.ArgumentGuide)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func spawn(_, _ *os.File, log logs.Log) (*runner.Network, error) {
 	exited := make(chan struct{})
 	go func() {
 		l := link.New(childEnd, link.Network)
-		netprocess.Run(l, log, func() {})
+		netprocess.RunProcess(l, log, func() {})
 		_ = l.Close() // the link has ended even if Close fails
 		close(exited)
 	}()

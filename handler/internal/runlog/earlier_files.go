@@ -213,12 +213,15 @@ func (l *Log) TakeStoredEvents() (all []StoredEvent) {
 	return all
 }
 
+// isUnneededLocked reports whether no job can still start for a stored event.
+func (l *Log) isUnneededLocked(s StoredEvent) bool {
+	return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0
+}
+
 // removeEarlierFilesLocked removes the converted files, except the events that a job still needs. It ignores errors,
 // because the next start then converts the files again. Call it only if the file of records has replaced them.
 func (l *Log) removeEarlierFilesLocked() {
-	l.stored = slices.DeleteFunc(l.stored, func(s StoredEvent) bool {
-		return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0
-	})
+	l.stored = slices.DeleteFunc(l.stored, l.isUnneededLocked)
 	_ = os.Remove(filepath.Join(l.config.Folder, outcomesFile))
 	folder := filepath.Join(l.config.Folder, unfinishedFolder)
 	files, _ := os.ReadDir(folder)
@@ -238,9 +241,7 @@ func (l *Log) pruneEarlierLocked() {
 		l.header.Earlier = nil
 		l.file.needsRewrite = true
 	}
-	if slices.ContainsFunc(l.stored, func(s StoredEvent) bool {
-		return l.neededJobs[outcome.BatchOf(s.Ref.ID)] == 0
-	}) {
+	if slices.ContainsFunc(l.stored, l.isUnneededLocked) {
 		l.file.needsRewrite = true
 	}
 }

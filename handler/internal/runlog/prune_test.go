@@ -30,13 +30,12 @@ func TestLatestRunsOutlastOtherEventsFor90Days(t *testing.T) {
 		check(t, l.Close())
 
 		l = openLog(t, folder)
-		isRun := Run.HasRun
-		if got := l.List(isRun); len(got) != MaxRuns+1 || got[0].Event.ID != newEvent(5).ID {
+		if got := l.List(Run.HasRun); len(got) != MaxRuns+1 || got[0].Event.ID != newEvent(5).ID {
 			t.Fatalf("got %d runs, want the latest %d of one job, and the run of the other job", len(got), MaxRuns)
 		}
 		time.Sleep(2 * time.Hour)
 		l.Prune(hasHistory)
-		if got := l.List(isRun); len(got) > 0 {
+		if got := l.List(Run.HasRun); len(got) > 0 {
 			t.Errorf("got %d runs after 90 days, want none", len(got))
 		}
 	})

@@ -168,7 +168,9 @@ func (r Record) Has(states ...outcome.State) bool {
 }
 
 // IsOpen reports whether a job has not ended.
-func (r Record) IsOpen() bool { return r.Has(outcome.Queued, outcome.Requeued, outcome.Begun) }
+func (r Record) IsOpen() bool {
+	return slices.ContainsFunc(r.Jobs, func(j Job) bool { return j.State.IsOpen() })
+}
 
 // isForBatch reports whether r stands for the events of a batch that had no job. It would also answer for an event
 // whose own record is gone, so it must not outlast another record of its batch.

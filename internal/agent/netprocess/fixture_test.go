@@ -35,7 +35,7 @@ type testAgent struct {
 	lock      *os.File
 }
 
-// Start starts a testAgent. It does the same as Run up to the banner, and does not join.
+// Start starts a testAgent. It does the same as RunProcess up to the banner, and does not join.
 func Start(at homedir.Home, settings settings.Settings, log io.Writer) (_ *testAgent, err error) {
 	w := &testAgent{serveDone: make(chan struct{})}
 	lock, lockErr := at.Lock()

@@ -27,10 +27,10 @@ type controller struct {
 	reloadable *process   // nil unless the agent is running
 }
 
-// Run is the main function of the network process. It runs an agent with the settings from the runner until
+// RunProcess is the main function of the network process. It runs an agent with the settings from the runner until
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
-// Run calls lost if the link to the runner breaks.
-func Run(l *link.Link, log logs.Log, lost func()) {
+// RunProcess calls lost if the link to the runner breaks.
+func RunProcess(l *link.Link, log logs.Log, lost func()) {
 	c := serveRunner(l, lost)
 	order := <-c.orders // the runner may wait for the clock without a time limit
 	if order == nil {

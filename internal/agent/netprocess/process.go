@@ -3,7 +3,7 @@
 // other process, the runner, starts it, runs the handlers and holds the issuing key. They communicate through
 // package link.
 //
-// [Run] is the entry point. It receives the settings from the runner and starts a process, the main type of
+// [RunProcess] is the entry point. It receives the settings from the runner and starts a process, the main type of
 // this package. The process loads the keys, drops its privileges, and then opens the gossip and RPC ports. An
 // observer forwards cluster events to client streams, and through package inbox to the runner. Package service
 // answers the RPC calls. Background goroutines join the cluster, renew certificates and write the audit log.

@@ -54,7 +54,7 @@ func (r *Runner) hideTexts(progress *secgossipv1.ValueProgress, rd reader) {
 		return
 	}
 	list := r.engine.Runs(handler.RunFilter{Name: name})
-	if slices.ContainsFunc(list.Jobs, func(job handler.Spec) bool { return takesVersion(job, name) }) {
+	if slices.ContainsFunc(list.Jobs, func(job handler.Spec) bool { return job.TakesVersionFrom(name) }) {
 		return
 	}
 	progress.Reason = "" // belongs to a value that was unset, and may quote a payload

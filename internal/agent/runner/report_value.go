@@ -6,7 +6,6 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/handler/action"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
@@ -60,18 +59,12 @@ func collectRolloutFacts(name string, specs []handler.Spec, latest link.LatestEv
 			facts.HasValueHandler = true
 			facts.LacksEventFilter = facts.LacksEventFilter || !matchesEvent
 		}
-		if matchesValue || takesVersion(spec, name) {
+		if matchesValue || spec.TakesVersionFrom(name) {
 			facts.EventLtime = latest.LTime
 			facts.EventText = latest.Text
 		}
 	}
 	return facts
-}
-
-// takesVersion reports whether a job is an action that takes a version from the events of a name.
-func takesVersion(job handler.Spec, name string) bool {
-	isForName := job.Matches(handler.Event{Kind: handler.KindUser, Name: name})
-	return isForName && encodeArgumentRule(job).GetType() == string(action.Version)
 }
 
 // findSimilarName returns the name of another event or value that has a handler and resembles name, or "".

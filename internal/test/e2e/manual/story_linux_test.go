@@ -16,7 +16,7 @@ func TestGuidesAreOneStory(t *testing.T) {
 	h.createClusterFromLaptop(t)
 	h.runSections(t, startPage, nil, "Fire an event", "Add a job")
 	h.runSections(t, keysPage, nil, "Rotate the gossip key", "Rotate from cron", "Proof for an auditor")
-	h.run(t, peoplePage)
+	h.runPage(t, peoplePage)
 	h.runSections(t, jobsPage, nil, "Protect a job from a stolen keeper")
 	h.onLaptop(1, "secgossip --home alice event greet team", "web-1: not run", "does not list this client as a signer")
 
