@@ -125,15 +125,21 @@ func TestActionOfSystemdIsReported(t *testing.T) {
 // After errNotStarted, the caller runs the action itself, so the service must never start it later.
 func TestActionThatSystemdDoesNotRunHasNotBegun(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
-	late := filepath.Join(t.TempDir(), "late")
+	gate, late := filepath.Join(t.TempDir(), "gate"), filepath.Join(t.TempDir(), "late")
+	if err := unix.Mkfifo(gate, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for what, script := range map[string]string{
 		"refused":          "echo no >&2; exit 1",
-		"started too late": "(while kill -0 $$; do :; done; " + runGivenCommand + "; touch " + late + ") >/dev/null 2>&1 & exit 1",
+		"started too late": "(cat " + gate + "; " + runGivenCommand + "; touch " + late + ") >/dev/null 2>&1 & exit 1",
 	} {
 		fakeSystemdRun(t, script)
 		if _, err := (Action{Name: "x", Line: "touch " + ran}).runAsService(t.Context(), time.Minute, nil); !errors.Is(err, errNotStarted) {
 			t.Errorf("%s: got %v, want %v", what, err, errNotStarted)
 		}
+	}
+	if err := os.WriteFile(gate, nil, 0); err != nil { // the late service starts now
+		t.Fatal(err)
 	}
 	waitUntil(t, func() bool { _, err := os.Stat(late); return err == nil })
 	if _, err := os.Stat(ran); err == nil {
