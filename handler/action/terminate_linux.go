@@ -55,15 +55,33 @@ func terminateJob(leader int, grace time.Duration, kill <-chan struct{}) termina
 	paused.awaitMembers(time.Now().Add(ignoredInterruptTime), kill)
 	terminatePrograms(ignoring)
 	// Many programs abort their cleanup at a second signal, so that signal comes late.
-	paused.awaitMembers(begin.Add(grace*2/3), kill)
+	lateSignal := begin.Add(grace * 2 / 3)
+	paused.awaitMembers(lateSignal, kill)
 	terminatePrograms(handling)
 	paused.resumeIf(func(process) bool { return true })
-	// A trap may start further processes.
-	members := paused.members
-	for len(members) > 0 && len(awaitExits(members, deadline, kill)) == 0 && time.Now().Before(deadline) {
-		members = job.listProcesses()
-	}
+	// A trap may start further processes. Bash also blocks SIGTERM for a fork, and so may start one more program.
+	job.awaitProcesses(lateSignal, kill)
+	terminatePrograms(job.listNewOrphans(paused.members))
+	job.awaitProcesses(deadline, kill)
 	return termination{hasSignaled: true, hasKilled: job.killProcesses()}
+}
+
+// awaitProcesses waits until the job has no process, the deadline has passed or kill is closed.
+func (j *job) awaitProcesses(deadline time.Time, kill <-chan struct{}) {
+	for time.Now().Before(deadline) {
+		if members := j.listProcesses(); len(members) == 0 || len(awaitExits(members, deadline, kill)) > 0 {
+			return
+		}
+	}
+}
+
+// listNewOrphans returns the processes of the job whose parent has exited, except those in known.
+func (j *job) listNewOrphans(known []process) []process {
+	members := j.listProcesses()
+	return slices.DeleteFunc(slices.Clone(members), func(p process) bool {
+		return slices.ContainsFunc(known, func(other process) bool { return other.pid == p.pid }) ||
+			slices.ContainsFunc(members, func(other process) bool { return other.isParentOf(p) })
+	})
 }
 
 // interruptMembers sends the first signals, and returns the programs that have received SIGINT. The shells come first,

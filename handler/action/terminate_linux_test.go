@@ -119,6 +119,15 @@ func TestStopReachesProgramsThatStartMeanwhile(t *testing.T) {
 	}
 }
 
+// The trap stands for a fork that bash completes after SIGTERM, which a test cannot provoke.
+func TestProgramThatOutlivesItsShellGetsALateSIGTERM(t *testing.T) {
+	t.Parallel()
+	line := "late() { " + perlProgram("TERM") + " & }; trap late EXIT; : >$D/ready; sleep 60; true"
+	if _, log := cancelWhenReady(t, line, errors.New("the agent is stopping"), nil); log != "TERM " {
+		t.Errorf("got the log %q, expected SIGTERM before a kill", log)
+	}
+}
+
 func TestKillEndsACleanupAtOnce(t *testing.T) {
 	kill := make(chan struct{})
 	close(kill)
