@@ -51,13 +51,13 @@ func terminateJob(leader int, grace time.Duration, kill <-chan struct{}) termina
 	if len(paused.members) == 0 {
 		return termination{}
 	}
-	ignoring, handling := paused.interruptMembers()
+	ignoring := paused.interruptMembers()
 	paused.awaitMembers(time.Now().Add(ignoredInterruptTime), kill)
 	terminatePrograms(ignoring)
 	// Many programs abort their cleanup at a second signal, so that signal comes late.
 	lateSignal := begin.Add(grace * 2 / 3)
 	paused.awaitMembers(lateSignal, kill)
-	terminatePrograms(handling)
+	terminatePrograms(paused.listPrograms(ignoring)) // a paused shell may have become a program since its SIGTERM
 	paused.resumeIf(func(process) bool { return true })
 	// A trap may start further processes. Bash also blocks SIGTERM for a fork, and so may start one more program.
 	job.awaitProcesses(lateSignal, kill)
@@ -84,24 +84,34 @@ func (j *job) listNewOrphans(known []process) []process {
 	})
 }
 
-// interruptMembers sends the first signals, and returns the programs that have received SIGINT. The shells come first,
-// so that no shell starts another line when its program exits.
-func (j *pausedJob) interruptMembers() (ignoring, handling []process) {
+// interruptMembers sends the first signals, and returns the programs that ignore SIGINT. The shells come first, so that
+// no shell starts another line when its program exits.
+func (j *pausedJob) interruptMembers() (ignoring []process) {
+	var programs []process
 	for _, p := range j.members {
 		switch {
 		case isShell(p.readName()):
 			p.sendSignal(syscall.SIGTERM)
-		case j.isWrapping(p):
-		case p.isIgnoring(syscall.SIGINT): // before the signal, because a program may ignore it during its cleanup
-			ignoring = append(ignoring, p)
-		default:
-			handling = append(handling, p)
+		case !j.isWrapping(p):
+			programs = append(programs, p)
 		}
 	}
-	for _, p := range slices.Concat(ignoring, handling) {
+	for _, p := range programs {
+		if p.isIgnoring(syscall.SIGINT) { // before the signal, because a program may ignore it during its cleanup
+			ignoring = append(ignoring, p)
+		}
+	}
+	for _, p := range programs {
 		p.sendSignal(syscall.SIGINT)
 	}
-	return ignoring, handling
+	return ignoring
+}
+
+// listPrograms returns the members that are now neither shells nor wrappers, except those in omitted.
+func (j *pausedJob) listPrograms(omitted []process) []process {
+	return slices.DeleteFunc(slices.Clone(j.members), func(p process) bool {
+		return slices.Contains(omitted, p) || isShell(p.readName()) || j.isWrapping(p)
+	})
 }
 
 func terminatePrograms(programs []process) {

@@ -119,12 +119,23 @@ func TestStopReachesProgramsThatStartMeanwhile(t *testing.T) {
 	}
 }
 
-// The trap stands for a fork that bash completes after SIGTERM, which a test cannot provoke.
-func TestProgramThatOutlivesItsShellGetsALateSIGTERM(t *testing.T) {
+// Bash may complete a fork or an exec after SIGTERM. A test cannot provoke that, so traps start the late programs.
+func TestProgramThatStartsLateGetsSIGTERM(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the late SIGTERM")
+	}
 	t.Parallel()
-	line := "late() { " + perlProgram("TERM") + " & }; trap late EXIT; : >$D/ready; sleep 60; true"
-	if _, log := cancelWhenReady(t, line, errors.New("the agent is stopping"), nil); log != "TERM " {
-		t.Errorf("got the log %q, expected SIGTERM before a kill", log)
+	for name, trap := range map[string]string{
+		"fork": "late() { " + perlProgram("TERM") + " & }; trap late EXIT; ",
+		"exec": "late() { exec " + perlProgram("TERM") + "; }; trap late TERM; ",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			report, log := stopWhenReady(t, trap+perlProgram("INT")+" || true; sleep 60", nil)
+			if log != "INT TERM " || report.IsKilled {
+				t.Errorf("got the log %q and %+v, expected SIGTERM and no kill", log, report)
+			}
+		})
 	}
 }
 
