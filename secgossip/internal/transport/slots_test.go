@@ -276,6 +276,7 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 		if _, err := x.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
 		}
+		synctest.Wait()
 		if !b.sources.isMemberSource(netip.PrefixFrom(x.addr.Addr(), 32)) {
 			t.Error("x is not known where its stream came from")
 		}
