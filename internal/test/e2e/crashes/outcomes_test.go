@@ -66,7 +66,7 @@ func (tr *trial) judgeOutcome(n *lab.Node, r *request) error {
 		return nil
 	case o.Runs > 0:
 		return errors.New("want a successful run")
-	case o.Dropped > 0 && (r.isInvalid || tr.canBeReplaced(r)):
+	case o.Dropped > 0 && (r.isInvalid || record.precedesStop || tr.canBeReplaced(r)):
 		return nil
 	case o.Dropped == 0 && r.hasShortLife:
 		return tr.checkMissedIsReported(n, r)

@@ -37,6 +37,7 @@ type hostRecord struct {
 	isRuledOut   bool    // a command has reported that the job will not start
 	isDone       bool    // a command has reported that the job has succeeded
 	isAtRisk     bool    // the test has killed the agent while it may have been running the job
+	precedesStop bool    // a stop of the whole job followed, which also covers an event that is still on its way
 	stopResult   string  // the result that `handlers stop` has reported
 	outcome      outcome // latest row of `handlers outcome`
 }

@@ -62,6 +62,7 @@ func (tr *trial) stopJob(n *lab.Node, j job, want map[*request]string, flags ...
 	}
 	for _, r := range tr.requests {
 		record := r.hosts[n.Name]
+		record.precedesStop = record.precedesStop || (r.job == j && len(flags) == 0)
 		if i := slices.IndexFunc(answer.Runs, func(run jobRun) bool { return run.ID == r.id }); i >= 0 {
 			record.stopResult = answer.Runs[i].Result
 			record.isRuledOut = record.isRuledOut || record.stopResult == "not run"
