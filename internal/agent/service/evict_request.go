@@ -73,7 +73,7 @@ func (s *service) findIdentity(r *revocationRequest, kind pki.Kind) error {
 }
 
 func (r *revocationRequest) isToken() bool {
-	return isTokenName(r.name)
+	return rpcauth.IsTokenName(r.name)
 }
 
 // chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity

@@ -34,7 +34,7 @@ func (c *revokeCommand) showLikelyCommand(view revokedView) {
 		next = problem.Do("If another keeper created this invitation, it will still be closed. "+
 			"To check, run {} against that keeper.", problem.Here("secgossip invite --list"))
 	}
-	if strings.HasPrefix(c.req.GetName(), string(rpcauth.TokenName(""))) {
+	if rpcauth.IsTokenName(c.req.GetName()) {
 		next = problem.Do("If the token exists, it is now revoked. {}", next)
 	}
 	if c.e.JSON {
@@ -83,7 +83,7 @@ func (c *revokeCommand) checkTokenOrKey(ctx context.Context, s *session.Session)
 		kind, holderName := known[holder].Kind, term.SafeText(known[holder].Name)
 		return problem.New(fmt.Errorf("nothing has changed for %s %s: %.80q refers to its key, but %s expects a name",
 			kind, holderName, name, verb), "run {}", problem.Here("secgossip {1} {2} {3}", verb, kind, holderName))
-	case isTokenName(name) && (err != nil || len(id) != len(rpcauth.Token{}.ID)):
+	case rpcauth.IsTokenName(name) && (err != nil || len(id) != len(rpcauth.Token{}.ID)):
 		return problem.New(
 			fmt.Errorf("invalid token ID %.80q: expected 32 hexadecimal digits", digits),
 			"copy the ID from the TOKEN column of {}. If that column is empty, run {}",
