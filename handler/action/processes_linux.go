@@ -75,6 +75,9 @@ func newJob(leader int) *job { return &job{sessions: []int{leader}} }
 
 // listProcesses returns the processes of the job. It remembers their sessions, because a signal may end their parents.
 func (j *job) listProcesses() (members []process) {
+	if len(j.sessions) == 0 { // the job has ended
+		return nil
+	}
 	children := make(map[int][]process)
 	for _, stat := range procfs.ListProcesses() {
 		switch p, isRunning := newProcess(stat); {

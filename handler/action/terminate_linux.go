@@ -96,8 +96,9 @@ func (j *pausedJob) interruptMembers() (ignoring []process) {
 			programs = append(programs, p)
 		}
 	}
+	// A program may ignore SIGINT during its cleanup, and may get it from its parent. So all checks precede all signals.
 	for _, p := range programs {
-		if p.isIgnoring(syscall.SIGINT) { // before the signal, because a program may ignore it during its cleanup
+		if p.isIgnoring(syscall.SIGINT) {
 			ignoring = append(ignoring, p)
 		}
 	}
