@@ -1,6 +1,9 @@
 package manual
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // awaitOnLaptop waits until the laptop's default home sees exactly count live members.
 func (h hosts) awaitOnLaptop(count string) {
@@ -26,6 +29,19 @@ func TestGuidesForLostHostsWorkFromTheLaptop(t *testing.T) {
 	loseDisk(h["web-1"])
 	h.runSections(t, hostsPage, nil, "A reinstalled keeper")
 	h.awaitOnLaptop("2")
+}
+
+// Each keeper has issued a client with its own name, which the other keepers have not seen.
+func TestRetiredKeeperStrandsNoClientOfAnotherKeeper(t *testing.T) {
+	h := newHostsWithSSH(t)
+	h.createClusterFromLaptop(t)
+	h.runSections(t, hostsPage, nil, "Add a keeper")
+	const inDefaultHome = "secgossip --home .config/secgossip "
+	out := h.onLaptop(0, inDefaultHome+"evict web-3 --reason lost --keep-invited 2>&1", "web-3 was a keeper")
+	if strings.Contains(out, "need a new invitation") {
+		t.Error("evict asks for a new invitation, want none")
+	}
+	h["web-2"].MustRun("secgossip", "--rpc-addr", "web-1@203.0.113.7:7373", "members")
 }
 
 func TestGuidesForTheftsWorkFromTheLaptop(t *testing.T) {
