@@ -18,6 +18,11 @@ type backup struct {
 	madeAt   time.Time
 }
 
+// takeArchive returns the output of `backup`, which lacks the events and values of the host.
+func (h *host) takeArchive() *backup {
+	return &backup{archive: h.mustRun(passphrase, "backup", "-", "--passphrase-file", "-"), madeAt: time.Now()}
+}
+
 func (s *step) backUpRandomHost() { s.backUp(s.pickHost()) }
 
 func (s *step) backUp(h *host) {

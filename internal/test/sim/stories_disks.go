@@ -48,7 +48,7 @@ func (s *step) cutPowerInQuery() {
 func (s *step) askOutcomeAfterRestore() {
 	s.foundCluster(plainTraits(2, 1))
 	h, e := s.members[1], s.newEvent("work", filter{})
-	b := &backup{archive: h.mustRun(passphrase, "backup", "-", "--passphrase-file", "-"), madeAt: time.Now()}
+	b := h.takeArchive()
 	e.failingHost = h
 	s.fireEvent(s.admin, s.members[0], e, waitDone)
 	time.Sleep(3 * time.Minute) // a more recent event would run again

@@ -99,7 +99,7 @@ func (s *step) evictDuringWait() {
 func (s *step) restoreInStep(delay time.Duration) {
 	s.foundCluster(plainTraits(2, 1))
 	h, r := s.members[1], s.newRelease(byRollingEvent, 1)
-	b := &backup{archive: h.mustRun(passphrase, "backup", "-", "--passphrase-file", "-"), madeAt: time.Now()}
+	b := h.takeArchive()
 	s.users.Go(func() { s.deployRelease(s.admin, s.members[0], r) })
 	h.awaitNextRun()
 	time.Sleep(delay)

@@ -156,7 +156,8 @@ func (s *store) eventsLackedBy(
 		}
 		var missing []*storedEvent
 		for sequence, stored := range o.bySequence {
-			isSendable := now.Before(stored.expiresAt) && now.UnixMilli()-stored.storedAt >= age.Milliseconds()
+			storedFor := max(0, now.UnixMilli()-stored.storedAt) // the clock may have been set back
+			isSendable := now.Before(stored.expiresAt) && storedFor >= age.Milliseconds()
 			// No summary can list the highest number, so that event would be sent again and again.
 			if isSendable && !(known && e.Has(sequence)) && sequence != math.MaxUint32 {
 				missing = append(missing, stored)
